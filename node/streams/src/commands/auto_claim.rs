@@ -73,7 +73,7 @@ impl Apply for AutoClaim {
         let now_ms = context.now_ms;
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
-        let consumer = group.seen(&self.consumer, now_ms);
+        let consumer = group.consumers_mut().seen(&self.consumer, now_ms);
 
         let count = self.count as usize;
         let mut cursor = entries.cursor(context.blocks);
@@ -87,7 +87,7 @@ impl Apply for AutoClaim {
                 next = pending.id;
                 break;
             }
-            if group.is_waiting(pending.id) {
+            if group.queue().is_waiting(pending.id) {
                 continue;
             }
             let Some(packed_len) = group.packed_len(pending.id, &mut cursor)? else {
@@ -126,7 +126,7 @@ impl Apply for AutoClaim {
             }
         }
         if !ids.is_empty() {
-            group.active(consumer, now_ms);
+            group.consumers_mut().active(consumer, now_ms);
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);

@@ -106,17 +106,20 @@ impl Apply for Claim {
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         self.check_pause(group, now_ms)?;
         if let Some(last_id) = self.last_id
-            && group.last_id() < last_id
+            && group.position().last_id() < last_id
         {
-            group.note_finished(group.last_id(), last_id);
-            group.keep_rewinds();
+            group.note_finished(group.position().last_id(), last_id);
+            group.position_mut().keep_rewinds();
             // The next deferred entry extends its range over the skipped ones.
-            group.forget_deferred_ids();
-            group.skip_replays(last_id);
-            group.set_position(last_id, group.entries_read());
+            if let Some(ids) = group.deferred_ids_mut() {
+                ids.clear();
+            }
+            let after = group.position().last_id();
+            group.queue_mut().skip_replays(after, last_id);
+            group.set_position(last_id, group.position().entries_read());
         }
         // Even if nothing is claimed.
-        let consumer = group.seen(&self.consumer, now_ms);
+        let consumer = group.consumers_mut().seen(&self.consumer, now_ms);
         let delivered_ms = self.delivery_time.resolve(now_ms, offset);
 
         let mut cursor = entries.cursor(context.blocks);
@@ -134,7 +137,7 @@ impl Apply for Claim {
             let count_before = match pending {
                 Some(pending) if !pending.is_claimable(self.min_idle_ms, now_ms) => continue,
                 Some(pending) => pending.delivery_count,
-                None if self.force && group.waiting(id).is_none() => 1,
+                None if self.force && group.unread().waiting(id).is_none() => 1,
                 None => continue,
             };
             // Workers also claim their own entries only to reset the idle time. They have lost no delivery then.
@@ -175,7 +178,7 @@ impl Apply for Claim {
             has_suspect |= is_suspect;
         }
         if !ids.is_empty() {
-            group.active(consumer, now_ms);
+            group.consumers_mut().active(consumer, now_ms);
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);

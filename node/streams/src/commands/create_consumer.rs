@@ -37,7 +37,7 @@ impl Apply for CreateConsumer {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let (_, created) = group.create_consumer(&self.consumer, context.now_ms);
+        let (_, created) = group.consumers_mut().create(&self.consumer, context.now_ms);
         if created {
             stream.touch(context.index);
         }

@@ -85,8 +85,7 @@ impl Apply for CreateGroup {
         let mut stream = keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);
-        let mut group =
-            Group::new(incarnation, self.position.resolve(counters), entries_read).with_tokens_from(first_token);
+        let mut group = Group::new(incarnation, self.position.resolve(counters), entries_read, first_token);
         // A group without entries refuses no policy.
         (rules.set_policy)(&mut group, policy.as_ref(), context.now_ms)?;
         stream.add_group(self.group.clone(), group);

@@ -49,15 +49,16 @@ impl Apply for DeleteConsumer {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let number = group.number(&self.consumer);
-        if self.if_empty && number.and_then(|it| group.consumer(it)).is_some_and(|it| !it.pending().is_empty()) {
+        let number = group.consumers().number(&self.consumer);
+        if self.if_empty && number.and_then(|it| group.consumers().get(it)).is_some_and(|it| !it.pending().is_empty()) {
             return Ok(ConsumerDeleted { pending: 0 });
         }
         let deleted = match number.filter(|_| group.policy().is_some()) {
             Some(number) => {
-                let pending = group.consumer(number).map(|consumer| consumer.pending().len() as u64);
+                let pending = group.consumers().get(number).map(|consumer| consumer.pending().len() as u64);
                 let limit = rules.failed_at_once_max;
-                group.fail_deliveries_of(number, group.next_token(), limit, rules.retry_of_lost, context.now_ms);
+                let token = group.pending().next_token();
+                group.fail_deliveries_of(number, token, limit, rules.retry_of_lost, context.now_ms);
                 pending
             }
             None => group.delete_consumer(&self.consumer),

@@ -247,7 +247,7 @@ impl StreamPart {
             }
             StreamPart::Group(name, group) => {
                 require(!stream.groups.contains_key(&name))?;
-                stream.add_group(name, Group::import(incarnation, *group).with_tokens_from(first_token));
+                stream.add_group(name, Group::import(incarnation, *group, first_token));
             }
             StreamPart::Members(name, members) => {
                 let (_, group) = stream.with_group(&name)?;

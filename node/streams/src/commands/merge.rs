@@ -11,8 +11,8 @@ use super::values::{End, KeyWrite, WriteValues, restore};
 use crate::encoding::block::BlockError;
 use crate::stream::Stream;
 use crate::stream::config::StreamConfig;
+use crate::stream::group::note::Replay;
 use crate::stream::group::policy::Policy;
-use crate::stream::group::queue::Replay;
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
@@ -100,7 +100,7 @@ pub(crate) struct GroupMerge {
     /// Acknowledged entries that may be pending again, because the group was moved back.
     #[n(5)]
     pub(crate) finished: IdRanges,
-    /// The part of `unread` that the lost group has [replayed](crate::stream::group::Group::replays). It may still be pending.
+    /// The part of `unread` that the lost group has replayed. It may still be pending.
     #[n(6)]
     pub(crate) replayed: Option<IdRanges>,
 }
@@ -169,8 +169,9 @@ impl StreamMerge {
         let names: Vec<_> = live.groups.keys().filter(|_| 0 < self.entries_added).cloned().collect();
         for name in &names {
             if let Some((_, group)) = live.with_group(name) {
-                let read = group.entries_read().filter(|_| !group.last_id().is_zero());
-                group.set_position(group.last_id(), read.map(|read| read.saturating_add(self.entries_added)));
+                let last_id = group.position().last_id();
+                let read = if last_id.is_zero() { None } else { group.position().entries_read() };
+                group.set_position(last_id, read.map(|read| read.saturating_add(self.entries_added)));
             }
         }
         self.groups.iter().try_for_each(|group| group.apply(temporary, target, context))?;
@@ -314,23 +315,23 @@ impl GroupMerge {
             let lost = source.groups.get(name).cloned().ok_or_else(changed)?;
             source.delete_group(name);
             let (_, live) = keyspace.find_group_mut(target, name)?;
-            for id in live.replayed_ids() {
+            for id in live.queue().replayed_ids() {
                 if self.read.contains(id) {
-                    live.set_replay(id, None);
+                    live.queue_mut().set_replay(id, None);
                 }
             }
-            for id in live.pending_in(&self.finished) {
+            for id in live.pending().ids_in(&self.finished) {
                 live.remove_pending(id);
             }
-            for id in self.replayed.as_ref().map(|ranges| live.pending_in(ranges)).unwrap_or_default() {
+            for id in self.replayed.as_ref().map(|ranges| live.pending().ids_in(ranges)).unwrap_or_default() {
                 live.replay(id);
             }
             // Before the pending entries return, because they need the ordering keys that waiting entries have inherited.
             if may_rewind && (0 < self.unread.len() || 0 < lost.pending().len()) {
                 live.rewind();
                 // The group must reach these again after the restored entries, even if it had nothing to rewind.
-                live.set_replays(Some(Replay::Ahead));
-                let replayed = live.replayed_ids().into_iter().map(|id| (id.prev().unwrap_or_default(), id));
+                live.queue_mut().set_replays(Some(Replay::Ahead));
+                let replayed = live.queue().replayed_ids().into_iter().map(|id| (id.prev().unwrap_or_default(), id));
                 unread = unread.iter().chain(replayed).collect();
             }
             live.absorb(&lost, self.policy.as_ref(), context.now_ms)?;

@@ -4,7 +4,8 @@ use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
-use crate::stream::group::pending::retries::{RELEASED, Retry};
+use crate::stream::group::moves::retries::Retry;
+use crate::stream::group::note::RELEASED;
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -109,7 +110,13 @@ impl Apply for Nack {
                     continue;
                 }
                 Some(pending) => pending.delivery_count,
-                None if self.force && is_unordered && group.waiting(id).is_none() && cursor.contains(id)? => 0,
+                None if self.force
+                    && is_unordered
+                    && group.unread().waiting(id).is_none()
+                    && cursor.contains(id)? =>
+                {
+                    0
+                }
                 None => continue,
             };
             let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));

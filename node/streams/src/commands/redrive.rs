@@ -86,7 +86,7 @@ impl Apply for Redrive {
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut returned = Vec::with_capacity(letters.len());
         for (letter, id, fields) in letters {
-            if group.pending().get(id).is_some() || group.waiting(id).is_some() {
+            if group.pending().get(id).is_some() || group.unread().waiting(id).is_some() {
                 reply.skipped += 1;
                 continue;
             }
@@ -114,10 +114,10 @@ impl Redrive {
     /// Reads the group's dead letters within the limits of one command.
     fn find_letters(&self, context: &mut Context<'_>) -> Result<(Vec<Letter>, Redriven), Stop> {
         let (stream, group) = context.state.keyspace.find_group(&self.stream, &self.group)?;
-        let queue = group
-            .queue()
+        group
+            .policy()
             .ok_or_else(|| Refusal::invalid("group", "has no policy, so it would not deliver the entries"))?;
-        let free_bytes = REDRIVEN_BYTES_MAX.saturating_sub(queue.index.copied_bytes);
+        let free_bytes = group.queue().room_for_copies();
         let mut letters = Vec::new();
         let mut reply = Redriven { redriven: 0, skipped: 0, next: None };
         let Some(source) = context.state.keyspace.stream(&self.dead_letter_stream) else { return Ok((letters, reply)) };

@@ -45,17 +45,19 @@ impl Apply for SetGroupPosition {
         // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
         // But 0 always asks for the whole stream.
         let is_unchanged = self.position == GroupPosition::After(group.last_delivered_id()) && !position.0.is_zero();
-        if is_unchanged && group.unread().is_some() {
-            group.set_position(group.last_id(), position.1);
+        if is_unchanged && !group.unread().is_empty() {
+            group.set_position(group.position().last_id(), position.1);
             stream.touch(context.index);
             return Ok(GroupPositionSet {});
         }
         let replayed = group.ordered_after(position.0).take(WAITING_ENTRIES_MAX as usize + 1).count();
         Refusal::check_limit("pending entries after the position", replayed as u64, WAITING_ENTRIES_MAX)?;
-        if position.0 < group.last_id() {
+        if position.0 < group.position().last_id() {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
         }
-        if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read())
+        if group.position_mut().forget_read_ranges()
+            || !group.unread().is_empty()
+            || position != (group.position().last_id(), group.position().entries_read())
         {
             group.note_finished(group.unread_after(), position.0);
             group.forget_unread();

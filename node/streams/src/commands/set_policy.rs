@@ -135,10 +135,10 @@ impl Apply for PauseGroup {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let has_closed_circuit = !self.paused && group.close_circuit();
-        let changed = has_closed_circuit || group.is_paused() != self.paused;
+        let has_closed_circuit = !self.paused && group.limits_mut().close_circuit();
+        let changed = has_closed_circuit || group.limits().is_paused() != self.paused;
         if changed {
-            group.set_paused(self.paused);
+            group.limits_mut().set_paused(self.paused);
             stream.touch(context.index);
             if !self.paused {
                 context.changes.push(wake_all(&self.stream, &self.group));

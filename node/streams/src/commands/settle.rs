@@ -4,7 +4,8 @@ use super::common::apply::{Apply, Context, Stop};
 use super::nack::NackMode;
 use crate::encoding::digest::Summary;
 use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_AT_QUOTA, REASON_BYTES_MAX};
-use crate::stream::group::pending::retries::{RELEASED, Retry};
+use crate::stream::group::moves::retries::Retry;
+use crate::stream::group::note::RELEASED;
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -134,7 +135,7 @@ impl Apply for Settle {
         if group.policy().is_none() && self.has_delay() {
             return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
         }
-        let consumer = group.number(&self.consumer);
+        let consumer = group.consumers().number(&self.consumer);
         let mut released = 0;
         let settle = |Settlement { id, token, action, delay_ms }: &Settlement| {
             let Some(&pending) = group.pending().get(*id) else { return false };

@@ -75,7 +75,7 @@ impl Stream {
             };
             // The range of an offloaded segment must tell whether a group refers to it.
             let last = self.entries.record_of(segment).map_or(EntryId::MAX, |record| record.last);
-            if self.groups.values().any(|group| group.last_id() < last) || end < last {
+            if self.groups.values().any(|group| group.position().last_id() < last) || end < last {
                 return trimmed;
             }
             if self.may_be_unread(segment.first, last) || self.has_pending(segment.first, last) {

@@ -15,15 +15,17 @@ pub(super) fn claim(command: &Claim, context: &mut Context<'_>) -> Result<Claime
     let rules = context.state.rules();
     let (entries, group) = context.state.keyspace.find_group_mut(&command.stream, &command.group)?;
     if let Some(last_id) = command.last_id
-        && group.last_id() < last_id
+        && group.position().last_id() < last_id
     {
-        group.note_finished(group.last_id(), last_id);
+        group.note_finished(group.position().last_id(), last_id);
         // The next deferred entry extends its range over the skipped ones.
-        group.forget_deferred_ids();
-        group.set_position(last_id, group.entries_read());
+        if let Some(ids) = group.deferred_ids_mut() {
+            ids.clear();
+        }
+        group.set_position(last_id, group.position().entries_read());
     }
     // Even if nothing is claimed.
-    let consumer = group.seen(&command.consumer, now_ms);
+    let consumer = group.consumers_mut().seen(&command.consumer, now_ms);
     let delivered_ms = command.delivery_time.resolve(now_ms, offset);
 
     let mut cursor = entries.cursor(context.blocks);
@@ -40,7 +42,7 @@ pub(super) fn claim(command: &Claim, context: &mut Context<'_>) -> Result<Claime
         let count_before = match group.pending().get(id) {
             Some(pending) if !pending.is_claimable(command.min_idle_ms, now_ms) => continue,
             Some(pending) => pending.delivery_count,
-            None if command.force && group.waiting(id).is_none() => 1,
+            None if command.force && group.unread().waiting(id).is_none() => 1,
             None => continue,
         };
         let is_suspect = !command.ids_only && is_suspect(group, id, rules);
@@ -59,7 +61,7 @@ pub(super) fn claim(command: &Claim, context: &mut Context<'_>) -> Result<Claime
         has_suspect |= is_suspect;
     }
     if !ids.is_empty() {
-        group.active(consumer, now_ms);
+        group.consumers_mut().active(consumer, now_ms);
     }
     context.budget.settle(&budget);
     context.state.keyspace.touch(&command.stream, context.index);
@@ -71,7 +73,7 @@ pub(super) fn auto_claim(command: &AutoClaim, context: &mut Context<'_>) -> Resu
     let rules = context.state.rules();
     let (entries, group) = context.state.keyspace.find_group_mut(&command.stream, &command.group)?;
     // Even if nothing is claimed.
-    let consumer = group.seen(&command.consumer, now_ms);
+    let consumer = group.consumers_mut().seen(&command.consumer, now_ms);
 
     let count = command.count as usize;
     let mut cursor = entries.cursor(context.blocks);
@@ -85,7 +87,7 @@ pub(super) fn auto_claim(command: &AutoClaim, context: &mut Context<'_>) -> Resu
             next = pending.id;
             break;
         }
-        if group.is_waiting(pending.id) {
+        if group.queue().is_waiting(pending.id) {
             continue;
         }
         let Some(packed_len) = group.packed_len(pending.id, &mut cursor)? else {
@@ -122,7 +124,7 @@ pub(super) fn auto_claim(command: &AutoClaim, context: &mut Context<'_>) -> Resu
         true
     });
     if !claimed.is_empty() {
-        group.active(consumer, now_ms);
+        group.consumers_mut().active(consumer, now_ms);
     }
     context.budget.settle(&budget);
     context.state.keyspace.touch(&command.stream, context.index);

@@ -60,16 +60,19 @@ fn set_group_position(command: &SetGroupPosition, context: &mut Context<'_>) -> 
     let counters = entries.counters();
     let position = (command.position.resolve(counters), counters.cap_entries_read(command.entries_read));
     // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
-    let is_unchanged = group.unread().is_some() && command.position == GroupPosition::After(reported_id(group));
+    let is_unchanged = !group.unread().is_empty() && command.position == GroupPosition::After(reported_id(group));
     if is_unchanged && Rules::V0_6 <= rules {
-        group.set_position(group.last_id(), position.1);
+        group.set_position(group.position().last_id(), position.1);
         stream.touch(context.index);
         return Ok(GroupPositionSet {});
     }
-    if position.0 < group.last_id() {
+    if position.0 < group.position().last_id() {
         context.changes.push(Change::GroupMovedBack { stream: command.stream.clone(), group: command.group.clone() });
     }
-    if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read()) {
+    if group.position_mut().forget_read_ranges()
+        || !group.unread().is_empty()
+        || position != (group.position().last_id(), group.position().entries_read())
+    {
         group.note_finished(group.unread_after(), position.0);
         if !is_unchanged {
             group.forget_unread();

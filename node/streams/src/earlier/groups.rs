@@ -3,8 +3,8 @@
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::stream::group::Group;
+use crate::stream::group::moves::retries::Retry;
 use crate::stream::group::pending::Pending;
-use crate::stream::group::pending::retries::Retry;
 use crate::stream::group::policy::Policy;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
@@ -15,29 +15,31 @@ use crate::types::rules::Rules;
 pub(super) fn set_policy_of_0_6(group: &mut Group, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
     let old_lease_ms = group.policy().and_then(|old| old.lease_ms);
     group.change_policy(policy, now_ms)?;
-    group.postpone_shorter_leases(old_lease_ms, now_ms);
+    group.limits_mut().postpone_shorter_leases(old_lease_ms, now_ms);
     Ok(())
 }
 
 /// A policy could not be removed while entries waited, and each new rate limit started with empty buckets.
 pub(super) fn set_policy_of_0_4(group: &mut Group, policy: Option<&Policy>, _now_ms: u64) -> Result<(), Refusal> {
-    if policy.is_none() && group.queue().is_some_and(|queue| queue.has_dependent_notes()) {
+    if policy.is_none() && 0 < group.queue().index().dependent {
         return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
     }
     let has_new_limit =
         group.policy().and_then(|it| it.rate_limit.as_ref()) != policy.and_then(|it| it.rate_limit.as_ref());
     group.store_policy(policy)?;
-    if has_new_limit && let Some(queue) = group.queue_mut() {
-        queue.clear_buckets();
+    if has_new_limit && policy.is_some() {
+        group.clear_buckets();
     }
     Ok(())
 }
 
 /// 0.4.0 took a release without a consumer for that of another consumer.
 pub(super) fn may_be_late_without_sender(group: &Group, pending: &Pending, sender: Option<&ConsumerName>) -> bool {
-    match group.owner_name(pending) {
+    match group.consumers().owner_name(pending) {
         None => group.policy().is_some(),
-        owner => sender != owner && group.silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner),
+        owner => {
+            sender != owner && group.queue().silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner)
+        }
     }
 }
 
@@ -50,7 +52,7 @@ pub(super) fn retry_with_batch(consumer: &ConsumerName, batch: u64) -> Retry {
 pub(super) fn is_suspect(group: &Group, id: EntryId, rules: Rules) -> bool {
     match rules {
         Rules::V0_3 => false,
-        Rules::V0_4 | Rules::V0_5 => group.silent_failure(id).is_some(),
+        Rules::V0_4 | Rules::V0_5 => group.queue().silent_failure(id).is_some(),
         _ => group.is_suspect(id),
     }
 }

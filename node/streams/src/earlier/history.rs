@@ -4,23 +4,23 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::commands::read_group::{Reader, one_more};
 use crate::encoding::block::BlockError;
-use crate::stream::group::Group;
+use crate::stream::group::limits::Limits;
 use crate::stream::group::pending::Pending;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 
 impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not
-    /// counted. `counts`: see [`Group::counts_repetition`].
+    /// counted. `counts`: see [`Limits::counts_repetition`].
     pub(super) fn earlier_repeat_pending(
         self,
         after: EntryId,
         count: usize,
         budget: &mut Budget,
-        counts: fn(&Group, &Pending, u64) -> bool,
+        counts: fn(&Limits, &Pending, u64) -> bool,
     ) -> Result<Vec<EntryId>, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
-        let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
+        let Some(owner) = group.consumers().get(consumer) else { return Ok(Vec::new()) };
         let mut cursor = entries.cursor(blocks);
         let mut ids = Vec::new();
         let mut live = Vec::new();
@@ -29,7 +29,7 @@ impl Reader<'_> {
             if ids.len() == count {
                 break;
             }
-            let counted = group.pending().get(id).copied().filter(|pending| counts(group, pending, now_ms));
+            let counted = group.pending().get(id).copied().filter(|pending| counts(group.limits(), pending, now_ms));
             if group.policy().zip(counted).is_some_and(|(policy, it)| policy.is_exhausted(it.delivery_count)) {
                 if !budget.examine() {
                     break;

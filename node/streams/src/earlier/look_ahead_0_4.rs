@@ -10,9 +10,8 @@ use crate::commands::read_group::scan::Scan;
 use crate::encoding::block::{BlockError, EntryRef};
 use crate::limits::{DEFERRED_PARTITIONS_MAX, HOLD_WORK, LOOKAHEAD_WORK};
 use crate::stream::group::Group;
-use crate::stream::group::flow::state::Deferred;
+use crate::stream::group::limits::flow::Deferred;
 use crate::stream::group::policy::Class;
-use crate::stream::group::unread::Partition;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
@@ -30,7 +29,7 @@ impl Scan<'_> {
     /// `last_pending` is the greatest id that was pending at the start of the scan.
     fn judge(rules: Rules, group: &Group, entry: EntryRef<'_>, last_pending: Option<EntryId>) -> Verdict {
         if Some(entry.id()) <= last_pending && group.pending().get(entry.id()).is_some()
-            || group.has_read_before_rewind(entry.id(), entry.packed())
+            || group.position().has_read_before_rewind(entry.id(), entry.packed())
         {
             return Verdict::Known;
         }
@@ -38,7 +37,7 @@ impl Scan<'_> {
             return Verdict::Filtered;
         };
         match class.partition() {
-            Some(partition) if Rules::V0_4 <= rules && group.must_defer(partition) => Verdict::Deferred(partition),
+            Some(partition) if Rules::V0_4 <= rules && must_defer(group, partition) => Verdict::Deferred(partition),
             _ => Verdict::New(class),
         }
     }
@@ -57,7 +56,7 @@ impl Scan<'_> {
             return Ok(ids);
         }
         let last_pending = group.pending().last().map(|pending| pending.id);
-        let skipped = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
+        let skipped = group.scan_unread(self.entries, group.position().last_id(), self.blocks, |group, entry| {
             let id = entry.id();
             if group.is_stalled() {
                 return false;
@@ -65,8 +64,8 @@ impl Scan<'_> {
             match Self::judge(rules, group, entry, last_pending) {
                 Verdict::Known if budget.examine() => {}
                 Verdict::Filtered if self.examine(entry) => group.count_filtered(id),
-                Verdict::Deferred(partition) if self.examine(entry) => group.defer(partition),
-                Verdict::New(class) if class.key.is_some_and(|key| group.has_key(key)) => {
+                Verdict::Deferred(partition) if self.examine(entry) => defer(group, partition),
+                Verdict::New(class) if class.key.is_some_and(|key| group.queue().has_key(key)) => {
                     if !budget.examine() {
                         return false;
                     }
@@ -75,7 +74,7 @@ impl Scan<'_> {
                 }
                 Verdict::New(class) if budget.admit(entry.packed_len() as u64) => {
                     if let Some(key) = class.key {
-                        group.take_key(id, key);
+                        group.queue_mut().take_key(id, key);
                     }
                     ids.push(id);
                 }
@@ -91,14 +90,14 @@ impl Scan<'_> {
     /// Makes the entries after the group's position pending, so that they wait for their turns.
     pub(super) fn make_pending(&mut self, rules: Rules, group: &mut Group) -> Result<(), BlockError> {
         let last_pending = group.pending().last().map(|pending| pending.id);
-        let skipped = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
+        let skipped = group.scan_unread(self.entries, group.position().last_id(), self.blocks, |group, entry| {
             if group.is_stalled() || !self.examine(entry) {
                 return false;
             }
             match Self::judge(rules, group, entry, last_pending) {
                 Verdict::Known => {}
                 Verdict::Filtered => group.count_filtered(entry.id()),
-                Verdict::Deferred(partition) => group.defer(partition),
+                Verdict::Deferred(partition) => defer(group, partition),
                 Verdict::New(class) => {
                     self.work += LOOKAHEAD_WORK;
                     group.enqueue(entry.id(), class, None);
@@ -124,15 +123,15 @@ impl Scan<'_> {
     /// Reads the stream from `after` on, until the partitions that need entries from there are full. Those whose deferred entries
     /// begin later are filled on the way, so that interleaved backlogs do not read the same blocks once each.
     fn refill_pending(&mut self, group: &mut Group, after: EntryId) -> Result<(), BlockError> {
-        let first = group.to_refill().filter(|(_, begin)| *begin == after);
+        let first = group.to_refill_0_4().filter(|(_, begin)| *begin == after);
         let mut wanted: BTreeSet<u64> = first.map(|(partition, _)| partition).collect();
-        let later = group.deferred().filter(|(_, deferred)| after <= deferred.after);
+        let later = group.limits().deferred_0_4().filter(|(_, deferred)| after <= deferred.after);
         let mut filling: BTreeSet<u64> = later.map(|(partition, _)| partition).collect();
         let mut scanned = after;
         let mut is_complete = true;
         group.scan_unread(self.entries, after, self.blocks, |group, entry| {
             let id = entry.id();
-            if group.last_id() < id {
+            if group.position().last_id() < id {
                 return false;
             }
             is_complete = !wanted.is_empty() && self.examine(entry);
@@ -141,10 +140,10 @@ impl Scan<'_> {
             }
             if let Some(class) = group.policy().and_then(|policy| policy.admit(entry.packed()))
                 && let Some(partition) = class.partition().filter(|partition| filling.contains(partition))
-                && group.deferred_of(partition).is_some_and(|deferred| deferred.after < id)
+                && group.limits().deferred_0_4_of(partition).is_some_and(|deferred| deferred.after < id)
                 && group.pending().get(id).is_none()
             {
-                if group.has_room_in(partition) {
+                if has_room_in(group, partition) {
                     self.work += LOOKAHEAD_WORK;
                     group.enqueue(id, class, None);
                     advance(group, partition, id, 1);
@@ -160,7 +159,7 @@ impl Scan<'_> {
         for partition in filling {
             if !is_complete {
                 advance(group, partition, scanned, 0);
-            } else if let Some(deferred) = group.deferred_mut() {
+            } else if let Some(deferred) = group.limits_mut().deferred_0_4_mut() {
                 deferred.remove(&partition);
             }
         }
@@ -170,37 +169,37 @@ impl Scan<'_> {
 
 /// Notes that a partition has no deferred entries up to the id `scanned`, and that `taken` of them have become pending.
 fn advance(group: &mut Group, partition: u64, scanned: EntryId, taken: u64) {
-    if let Some(deferred) = group.deferred_mut().and_then(|deferred| deferred.get_mut(&partition)) {
+    if let Some(deferred) = group.limits_mut().deferred_0_4_mut().and_then(|deferred| deferred.get_mut(&partition)) {
         deferred.after = deferred.after.max(scanned);
         deferred.entries = deferred.entries.saturating_sub(taken);
     }
 }
 
-impl Group {
-    /// Returns true if another entry of a partition may wait.
-    fn has_room_in(&self, partition: u64) -> bool {
-        self.policy().is_none_or(|policy| self.waiting_in(partition) < policy.lookahead())
-    }
+/// Returns true if another entry of a partition may wait.
+fn has_room_in(group: &Group, partition: u64) -> bool {
+    group.policy().is_none_or(|policy| group.queue().index().waiting_in(partition) < policy.lookahead())
+}
 
-    /// Returns true if the next new entry of a partition must be deferred.
-    fn must_defer(&self, partition: u64) -> bool {
-        self.deferred_of(partition).is_some()
-            || !self.has_room_in(partition) && self.deferred().count() < DEFERRED_PARTITIONS_MAX
-    }
+/// Returns true if the next new entry of a partition must be deferred.
+fn must_defer(group: &Group, partition: u64) -> bool {
+    group.limits().deferred_0_4_of(partition).is_some()
+        || !has_room_in(group, partition) && group.limits().deferred_0_4().count() < DEFERRED_PARTITIONS_MAX
+}
 
-    /// Defers the entry after the position. The caller then moves the position.
-    fn defer(&mut self, partition: u64) {
-        let after = self.last_id();
-        if let Some(deferred) = self.deferred_mut() {
-            deferred.entry(partition).or_insert(Deferred { after, entries: 0 }).entries += 1;
-        }
+/// Defers the entry after the position. The caller then moves the position.
+fn defer(group: &mut Group, partition: u64) {
+    let after = group.position().last_id();
+    if let Some(deferred) = group.limits_mut().deferred_0_4_mut() {
+        deferred.entry(partition).or_insert(Deferred { after, entries: 0 }).entries += 1;
     }
+}
 
-    /// Returns true if the next entry of this class is a deferred one.
-    pub(super) fn is_next_deferred(&self, class: Class) -> bool {
-        match (self.unread(), Partition::of(class)) {
-            (Some(unread), partition) => unread.has_only_deferred(partition),
-            (None, _) => class.partition().is_some_and(|it| self.deferred_of(it).is_some() && self.waiting_in(it) == 0),
-        }
+/// Returns true if the next entry of this class is a deferred one.
+pub(super) fn is_next_deferred(group: &Group, class: Class) -> bool {
+    if !group.unread().is_empty() {
+        return group.unread().has_only_deferred(class);
     }
+    class
+        .partition()
+        .is_some_and(|it| group.limits().deferred_0_4_of(it).is_some() && group.queue().index().waiting_in(it) == 0)
 }

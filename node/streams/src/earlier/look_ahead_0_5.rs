@@ -23,7 +23,7 @@ impl Scan<'_> {
         count: usize,
         budget: &mut Budget,
     ) -> Result<Vec<EntryId>, BlockError> {
-        let listed_up_to = if rules < Rules::V0_6 { EntryId::MIN } else { group.listed_up_to() };
+        let listed_up_to = if rules < Rules::V0_6 { EntryId::MIN } else { group.unread().listed_up_to() };
         self.pass_entries(group, Ranges::new(listed_up_to), count, budget)
     }
 
@@ -31,10 +31,10 @@ impl Scan<'_> {
     pub(super) fn refill_ranges_or_lists(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let mut from = EntryId::MIN;
         while !self.is_spent()
-            && let Some((start, partition)) = group.unread().and_then(|unread| unread.to_refill(from).next())
+            && let Some((start, partition)) = group.unread().first_to_refill(from)
         {
             self.work += 1;
-            let refilled = match group.lists_deferred() {
+            let refilled = match group.unread().lists_deferred() {
                 true => self.refill_from_list(group, partition),
                 false => self.refill_partition(group, start, partition),
             };
@@ -49,10 +49,10 @@ impl Scan<'_> {
     /// Reads the range of the `wanted` partition until that is full, for a group without lists. Later ranges are read on the way, so that
     /// interleaved backlogs do not read the same blocks once each.
     fn refill_partition(&mut self, group: &mut Group, start: EntryId, wanted: Partition) -> Result<(), BlockError> {
-        let Some(range) = group.deferred_range(wanted) else { return Ok(()) };
+        let Some(range) = group.unread().deferred_range(wanted) else { return Ok(()) };
         let mut ranges = Ranges::new(EntryId::MIN);
         ranges.set(wanted, range);
-        let count_in = |group: &Group| group.unread().map_or(0, |unread| unread.count(wanted));
+        let count_in = |group: &Group| group.unread().count(wanted);
         let (mut reached, mut count, mut is_complete) = (start, count_in(group), true);
         let scanned = group.scan_unread(self.entries, start, self.blocks, |group, entry| {
             if range.last < entry.id() {
@@ -77,15 +77,16 @@ impl Scan<'_> {
         };
         // A partition that still has room has got all its entries up to there, unless this scan has deferred further ones.
         let is_extended = |it| {
-            ranges.changed.get(&it).zip(group.deferred_range(it)).is_some_and(|((new, _), old)| old.last < new.last)
+            let old = group.unread().deferred_range(it);
+            ranges.changed.get(&it).zip(old).is_some_and(|((new, _), old)| old.last < new.last)
         };
-        let passed = group.unread().into_iter().flat_map(|unread| unread.to_refill(start));
+        let passed = group.unread().to_refill(start);
         let passed = passed.take_while(|(after, _)| *after < reached).map(|(_, partition)| partition);
         let passed: Vec<_> = passed.chain([wanted]).filter(|partition| !is_extended(*partition)).collect();
         ranges.store(group);
         for partition in passed {
             self.work += 1;
-            if let Some(range) = group.deferred_range(partition).filter(|_| group.has_room(partition)) {
+            if let Some(range) = group.unread().deferred_range(partition).filter(|_| group.has_room(partition)) {
                 group.set_deferred_range(partition, DeferredRange { after: reached.max(range.after), ..range });
             }
         }
@@ -111,13 +112,12 @@ impl Scan<'_> {
         }
         // A redrive or a forced claim has been faster, or the group was moved back.
         let is_known = group.pending().get(id).is_some()
-            || group.waiting(id).is_some()
-            || group.has_read_before_rewind(id, entry.packed());
+            || group.unread().waiting(id).is_some()
+            || group.position().has_read_before_rewind(id, entry.packed());
         let mut entries = range.entries.saturating_sub((!is_known).into());
         // A wider filter finds more entries than were counted. The lag must not be 0 before the last one.
         if entries == 0 && id.max(self.entries.counters().max_deleted_id) < range.last {
-            entries =
-                group.queue().and_then(|queue| queue.row()).map_or(0, |row| row.counters.filtered.unwrap_or(0).min(1));
+            entries = group.limits().counters().filtered.unwrap_or(0).min(1);
         }
         ranges.set(owner, DeferredRange { after: id, entries, ..range });
         if !(is_known || owner.is_whole_tenant() && ranges.defer(group, id, partition)) {
@@ -127,17 +127,15 @@ impl Scan<'_> {
     }
 }
 
-impl Group {
-    /// Rewinds a group with tenants or priorities if its deferred entries are divided by other fields than its policy has, or if it lacks
-    /// their ids. It then looks ahead as a new group does.
-    pub(super) fn rewind_as_0_6(&mut self, entries: &Entries) {
-        if self.has_deferred()
-            && (self.has_earlier_partitions() || !self.lists_deferred())
-            && self.rewinds().len() < REWINDS_MAX
-            // The group could deliver nothing while the object store is down, and would know its lag only after loading all segments.
-            && entries.segments().is_none_or(|segments| segments.entries == 0)
-        {
-            self.restart_look_ahead(entries);
-        }
+/// Rewinds a group with tenants or priorities if its deferred entries are divided by other fields than its policy has, or if it lacks
+/// their ids. It then looks ahead as a new group does.
+pub(super) fn rewind_as_0_6(group: &mut Group, entries: &Entries) {
+    if group.has_deferred()
+        && (group.unread().has_earlier_partitions() || !group.unread().lists_deferred())
+        && group.position().rewinds().len() < REWINDS_MAX
+        // The group could deliver nothing while the object store is down, and would know its lag only after loading all segments.
+        && entries.segments().is_none_or(|segments| segments.entries == 0)
+    {
+        group.restart_look_ahead(entries);
     }
 }

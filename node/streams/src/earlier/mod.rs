@@ -25,7 +25,7 @@ use crate::limits::{REPLY_ITEM_BYTES, VALUE_GROWTH_BYTES_MAX};
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::group::Group;
-use crate::stream::group::pending::retries::Retry;
+use crate::stream::group::moves::retries::Retry;
 use crate::types::rules::Rules;
 
 impl State {
@@ -60,7 +60,7 @@ const V0_6: RuleSet = RuleSet {
     set_policy: groups::set_policy_of_0_6,
     // The read did that itself, except for the entries that were no longer in the stream.
     acknowledge_read: |_, _, _| {},
-    may_redrive: |group, id, _| group.has_passed(id),
+    may_redrive: |group, id, _| group.position().has_passed(id),
     redrive: Group::enqueue_dead_letter,
     end_backoffs: |_, _| {},
     is_kept: |_, _| false,
@@ -78,7 +78,7 @@ const V0_5: RuleSet = RuleSet {
     extend_lease: Group::restart_lease,
     fail_by_report: Group::fail,
     retry_of_lost: groups::retry_with_batch,
-    reported_id: Group::last_id,
+    reported_id: |group| group.position().last_id(),
     tracks_wait_for_group: false,
     merge_rewinds: false,
     ..V0_6

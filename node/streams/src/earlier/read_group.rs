@@ -1,5 +1,6 @@
 //! XREADGROUP up to 0.6.0, which chose between the look-aheads of three releases.
 
+use super::look_ahead_0_5::rewind_as_0_6;
 use super::selection::Selection;
 use crate::commands::common::apply::{Context, Stop};
 use crate::commands::read_group::scan::Scan;
@@ -7,6 +8,7 @@ use crate::commands::read_group::{Obstacles, Reader, one_more};
 use crate::commands::{Delivered, Delivery, GroupRead, GroupReadFrom, ReadGroup, Redelivery};
 use crate::encoding::block::BlockError;
 use crate::stream::group::Group;
+use crate::stream::group::limits::Limits;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::Policy;
 use crate::types::budget::Budget;
@@ -31,10 +33,10 @@ pub(super) fn apply(command: &ReadGroup, context: &mut Context<'_>) -> Result<De
             keyspace.group_to_read(stream, &command.group)?
         };
         // Even if nothing is delivered.
-        let consumer = group.seen(&command.consumer, context.now_ms);
+        let consumer = group.consumers_mut().seen(&command.consumer, context.now_ms);
         let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
         streams.push(match from {
-            _ if reader.group.is_paused() => Delivery::default(),
+            _ if reader.group.limits().is_paused() => Delivery::default(),
             GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
             GroupReadFrom::New if reader.group.policy().is_some() => {
                 let delivery = reader.earlier_by_policy(command, rules, &mut budget, &mut obstacles)?;
@@ -44,12 +46,12 @@ pub(super) fn apply(command: &ReadGroup, context: &mut Context<'_>) -> Result<De
             GroupReadFrom::New => reader.earlier_without_policy(command, &mut budget, &mut obstacles)?,
             GroupReadFrom::PendingAfter(after) => {
                 let counts =
-                    if rules < Rules::V0_4 { |_: &Group, _: &Pending, _| true } else { Group::counts_repetition };
+                    if rules < Rules::V0_4 { |_: &Limits, _: &Pending, _| true } else { Limits::counts_repetition };
                 let ids = reader.earlier_repeat_pending(*after, command.count(), &mut budget, counts)?;
                 Delivery { ids, ..Delivery::default() }
             }
         });
-        let next_token = group.next_token();
+        let next_token = group.pending().next_token();
         if Rules::V0_6 <= rules {
             keyspace.tokens = keyspace.tokens.max(next_token);
         }
@@ -71,15 +73,15 @@ impl Reader<'_> {
             Some(min_idle_ms) => self.claim(min_idle_ms, read.count(), budget)?,
             None => (Vec::new(), Vec::new()),
         };
-        if self.group.unread().is_some() {
+        if !self.group.unread().is_empty() {
             ids.extend(self.earlier_unread(read.count() - ids.len(), read.no_ack, budget, obstacles)?);
         }
-        if self.group.unread().is_none() {
+        if self.group.unread().is_empty() {
             ids.extend(self.deliver_new(read.count() - ids.len(), read.no_ack, budget)?);
         }
         let gained = !ids.is_empty() && (!read.no_ack || !claimed.is_empty());
         if gained {
-            self.group.active(self.consumer, self.now_ms);
+            self.group.consumers_mut().active(self.consumer, self.now_ms);
         }
         Ok(Delivery { ids, claimed, ..Delivery::default() })
     }
@@ -98,7 +100,7 @@ impl Reader<'_> {
         let mut ids = Vec::new();
         while ids.len() < count {
             scan.refill_ranges_or_lists(group)?;
-            let Some(id) = group.unread().and_then(|unread| unread.waiting().keys().next().copied()) else { break };
+            let Some(id) = group.unread().all_waiting().keys().next().copied() else { break };
             if let Some(segment) = entries.offloaded_at(id) {
                 scan.missing = Some(segment);
                 break;
@@ -108,7 +110,7 @@ impl Reader<'_> {
                 None if budget.examine() => {}
                 _ => break,
             }
-            group.forget_waiting(id);
+            group.queue_mut().forget_waiting(id);
         }
         for &id in &ids {
             if no_ack { group.note_finished(id, id) } else { group.give(id, consumer, now_ms, 1) }
@@ -132,9 +134,9 @@ impl Reader<'_> {
         if capacity == 0 {
             return Ok(Delivery::default());
         }
-        let mut count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
+        let mut count = capacity.min(group.limits().rate_allowance(now_ms)).min(read.count() as u64) as usize;
         let looks_ahead = group.policy().is_some_and(Policy::looks_ahead);
-        let is_probe = group.is_circuit_open();
+        let is_probe = group.limits().is_circuit_open();
         let mut scan = Scan::new(entries, blocks, budget);
         let read_new = |scan: &mut Scan<'_>, group: &mut Group, count, budget: &mut Budget| match count {
             0 => Ok(Vec::new()),
@@ -147,7 +149,7 @@ impl Reader<'_> {
         let mut new = Vec::new();
         if 0 < count {
             if Rules::V0_6 <= rules && keeps_unread && looks_ahead {
-                group.rewind_as_0_6(entries);
+                rewind_as_0_6(group, entries);
             }
             scan.reclassify_waiting(group, Group::update_place)?;
             if keeps_unread {
@@ -179,7 +181,7 @@ impl Reader<'_> {
             && again.has_room()
             && let Some(id) = group.next_probe()
         {
-            let value = group.queue().and_then(|queue| Some(queue.stage(id)?.1.place?.value));
+            let value = group.queue().value_of(id);
             again.take_in_turn(group, id, value, budget)?;
         }
         again.take_ready(group, budget)?;
@@ -195,13 +197,14 @@ impl Reader<'_> {
 
         let Selection { taken: again, mut cursor, has_suspect, .. } = again;
         // Nothing else changes a pending entry from here on, so the tokens are consecutive.
-        let first_token = Some(group.next_token());
+        let first_token = Some(group.pending().next_token());
         again.iter().for_each(|pending| group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count)));
         new.iter().for_each(|id| group.give(*id, consumer, now_ms, 1));
         let claimed =
             again.iter().map(|it| Redelivery { idle_ms: it.idle_ms(now_ms), delivery_count: it.delivery_count });
         let ids = if again.is_empty() { new } else { again.iter().map(|pending| pending.id).chain(new).collect() };
-        group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
+        let has_more = 0 < group.backlog(entries);
+        group.limits_mut().note_deliveries(ids.len() as u64, has_more, now_ms);
         if ids.is_empty() {
             obstacles.add(is_unfinished, missing);
             return Ok(Delivery::default());
@@ -209,12 +212,12 @@ impl Reader<'_> {
         if read.no_ack {
             for &id in &ids {
                 // The reply needs the copy of an entry that is no longer in the stream, so that entry stays pending.
-                if group.copy_of(id).is_none() || cursor.contains(id)? {
+                if group.queue().copy_of(id).is_none() || cursor.contains(id)? {
                     group.remove_pending(id);
                 }
             }
         }
-        group.active(consumer, now_ms);
+        group.consumers_mut().active(consumer, now_ms);
         Ok(Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect })
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::groups::is_suspect;
+use super::look_ahead_0_4::is_next_deferred;
 use crate::encoding::block::BlockError;
 use crate::limits::{HOLD_WORK, SKIPPED_OFFLOADED_MAX};
 use crate::stream::entries::{Cursor, Entries};
@@ -38,7 +39,7 @@ impl Selection<'_> {
     pub(super) fn take_ready(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
         let mut from = Unbounded;
         while self.has_room()
-            && let Some(&id) = group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
+            && let Some(id) = group.queue().first_ready_from(from)
             && self.take(group, id, budget)?
         {
             from = Excluded(id);
@@ -54,7 +55,7 @@ impl Selection<'_> {
             && self.take_in_turn(group, id, Some(value), budget)?
         {
             // With the extra turns of new values, a round has at most twice as many turns as values.
-            let round = 2 * group.queue().map_or(0, |queue| queue.index.turns.open_count());
+            let round = 2 * group.queue().index().turns.open_count();
             match before {
                 (taken, _) if taken < self.taken.len() => before = (self.taken.len(), self.skipped),
                 (_, skipped) if skipped + round < self.skipped => break,
@@ -77,7 +78,7 @@ impl Selection<'_> {
             return Ok(budget.examine());
         }
         let before = self.taken.len();
-        let waited = group.waiting(id).map(|it| Class { key: it.key, place: it.place });
+        let waited = group.unread().waiting(id).map(|it| Class { key: it.key, place: it.place });
         let may_continue = match waited {
             Some(_) => budget.examine() && self.take_waiting(group, id, budget)?,
             None => self.take(group, id, budget)?,
@@ -85,7 +86,7 @@ impl Selection<'_> {
         if before < self.taken.len() {
             let class = group.take_turn(id, waited, self.now_ms);
             // Entries with a lower priority must not overtake the deferred ones.
-            if class.is_some_and(|class| class.key.is_none() && group.is_next_deferred(class)) {
+            if class.is_some_and(|class| class.key.is_none() && is_next_deferred(group, class)) {
                 self.count = self.taken.len();
             }
         }
@@ -118,9 +119,9 @@ impl Selection<'_> {
             return Ok(self.skipped < SKIPPED_OFFLOADED_MAX);
         }
         match self.cursor.get_outlined(id, || group.outlined_fields())? {
-            None => _ = group.forget_waiting(id),
+            None => _ = group.queue_mut().forget_waiting(id),
             Some(entry) if budget.admit(entry.packed_len() as u64) => {
-                group.take_waiting(id);
+                group.queue_mut().take_waiting(id);
                 self.taken.push(Pending::undelivered(id));
             }
             Some(_) => return Ok(false),
@@ -133,7 +134,7 @@ impl Selection<'_> {
         if !budget.examine() {
             return Ok(false);
         }
-        if group.waiting(id).is_some() {
+        if group.unread().waiting(id).is_some() {
             return self.take_waiting(group, id, budget);
         }
         let is_suspect = is_suspect(group, id, self.rules);
@@ -141,7 +142,7 @@ impl Selection<'_> {
             None => {
                 group.discard_deleted(id, self.now_ms);
                 if Rules::V0_4 <= self.rules {
-                    group.free_key(id);
+                    group.queue_mut().free_key(id);
                 }
             }
             Some(_) if group.give_up_if_exhausted(id, self.now_ms) => {}

@@ -28,7 +28,13 @@ pub(crate) struct TrackedMap<K, V> {
 
 impl<K, V> Default for TrackedMap<K, V> {
     fn default() -> Self {
-        Self { items: CowMap::default(), dirty: CowMap::default(), dirty_bytes: 0 }
+        Self::new()
+    }
+}
+
+impl<K, V> TrackedMap<K, V> {
+    pub(crate) const fn new() -> Self {
+        Self { items: CowMap::new(), dirty: CowMap::new(), dirty_bytes: 0 }
     }
 }
 

@@ -80,7 +80,10 @@ impl Keyspace {
             }
             Some(BodyOwner::DeferredIds(stream, group)) => {
                 let group = object_mut(&mut self.objects, *stream)?.stream.groups.get_mut(group)?;
-                Arc::make_mut(group).deferred_ids_mut(body.key.stream)?.stored.thaw(body)
+                if group.incarnation() != body.key.stream {
+                    return None;
+                }
+                Arc::make_mut(group).deferred_ids_mut()?.stored.thaw(body)
             }
         }
     }

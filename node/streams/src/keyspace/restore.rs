@@ -17,9 +17,10 @@ use crate::stream::entries::key_index::{JournalKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::entries::{BlockIndexKey, IndexRow};
 use crate::stream::finished_ranges::FinishedKey;
-use crate::stream::group::flow::turns::BucketKey;
+use crate::stream::group::limits::PolicyKey;
+use crate::stream::group::note::NoteKey;
 use crate::stream::group::pending::PendingKey;
-use crate::stream::group::queue::{NoteKey, PolicyKey};
+use crate::stream::group::turns::BucketKey;
 use crate::stream::group::unread::deferred_ids::DeferredIdsKey;
 use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, Group, GroupKey};
@@ -112,7 +113,7 @@ impl KeyspaceBuilder {
         }
         let mut group = Group::restore(row)?;
         let incarnation = group.incarnation();
-        if let Some(ids) = group.deferred_ids_mut(incarnation) {
+        if let Some(ids) = group.deferred_ids_mut() {
             let mut blocks = self.blocks_of_groups.remove(&incarnation).into_iter().flatten();
             let restored = blocks.try_for_each(|(first, row)| ids.stored.restore_block(first, row));
             restored.and_then(|()| ids.stored.finish_restore()).map_err(|error| format!("group {name:?}: {error}"))?;
@@ -132,7 +133,7 @@ impl KeyspaceBuilder {
         ConsumerKey { group, consumer }: ConsumerKey,
         row: &[u8],
     ) -> Result<(), RowError> {
-        self.add_to_group(group, "consumer of group", |group| group.restore_consumer(consumer, row))
+        self.add_to_group(group, "consumer of group", |group| group.consumers_mut().restore(consumer, row))
     }
 
     pub(crate) fn add_pending(&mut self, PendingKey { group, from }: PendingKey, row: &[u8]) -> Result<(), RowError> {
@@ -179,8 +180,7 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_deferred_ids(&mut self, key: DeferredIdsKey, row: &[u8]) -> Result<(), RowError> {
         self.add_to_group(key.group, "deferred ids of group", |group| {
-            let ids =
-                group.deferred_ids_mut(key.group).ok_or_else(|| DecodeError::malformed("it has no deferred ids"))?;
+            let ids = group.deferred_ids_mut().ok_or_else(|| DecodeError::malformed("it has no deferred ids"))?;
             ids.restore_page(key, DeferredIdsKey::decode_value(row)?)
         })
     }

@@ -34,7 +34,7 @@ impl State {
                 {
                     copies.insert((CopyKind::DeadLetters, letters.clone()));
                 }
-                if group.queue().is_some_and(|queue| 0 < queue.index.copied_bytes) {
+                if 0 < group.queue().index().copied_bytes {
                     copies.insert((CopyKind::Pending, name.clone()));
                 }
             }

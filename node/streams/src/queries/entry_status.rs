@@ -3,8 +3,8 @@
 use super::groups::estimate_count;
 use crate::state::State;
 use crate::stream::group::Group;
+use crate::stream::group::note::Stage;
 use crate::stream::group::pending::Pending;
-use crate::stream::group::queue::Stage;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -79,13 +79,13 @@ impl State {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         Ok(if let Some(pending) = group.pending().get(id) {
             EntryStatus::Pending(self.pending_status(group, pending))
-        } else if group.waiting(id).is_some() {
+        } else if group.unread().waiting(id).is_some() {
             EntryStatus::Pending(self.pending_status(group, &Pending::undelivered(id)))
         } else if stream.entries.counters().last_id < id {
             EntryStatus::NotAppended
-        } else if !group.has_passed(id) {
+        } else if !group.position().has_passed(id) {
             let before = id.prev().map_or(0, |end| estimate_count(stream, group, end));
-            EntryStatus::NotDelivered { position: group.last_id(), before }
+            EntryStatus::NotDelivered { position: group.position().last_id(), before }
         } else {
             EntryStatus::Passed
         })
@@ -110,13 +110,13 @@ impl State {
 
     fn pending_status(&self, group: &Group, pending: &Pending) -> PendingStatus {
         let offset = self.time_offset();
-        let note = group.queue().and_then(|queue| queue.note(pending.id));
-        let (stage, class) = group.queue().and_then(|queue| queue.stage(pending.id)).unzip();
-        let stage = match (group.owner_name(pending), stage) {
+        let note = group.queue().note(pending.id);
+        let (stage, class) = group.queue().stage(pending.id).unzip();
+        let stage = match (group.consumers().owner_name(pending), stage) {
             (Some(consumer), _) => PendingStage::InFlight {
                 consumer: consumer.clone(),
-                delivered_ms: offset.to_unix(group.began_ms(pending)),
-                lease_end_ms: group.lease_end_ms(pending).map(|end_ms| offset.to_unix(end_ms)),
+                delivered_ms: offset.to_unix(group.queue().began_ms(pending)),
+                lease_end_ms: group.limits().lease_end_ms(pending).map(|end_ms| offset.to_unix(end_ms)),
             },
             (None, None | Some(Stage::Delivered | Stage::Ready)) => match group.rate_limited_until_ms(pending.id) {
                 Some(until_ms) => PendingStage::RateLimited { until_ms: offset.to_unix(until_ms) },
@@ -124,7 +124,7 @@ impl State {
             },
             (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
             (None, Some(Stage::Held)) => {
-                PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(class?.key?)) }
+                PendingStage::Held { behind: class.and_then(|class| group.queue().in_progress_with_key(class.key?)) }
             }
             (None, Some(Stage::Dead)) => PendingStage::Dead,
         };
@@ -139,11 +139,11 @@ impl State {
             is_redriven: note.is_some_and(|note| note.copy.is_some() && !note.is_kept),
             is_kept: note.is_some_and(|note| note.is_kept),
             is_suspect: group.is_suspect(pending.id),
-            is_unread: group.waiting(pending.id).is_some(),
+            is_unread: group.unread().waiting(pending.id).is_some(),
             is_tenant_at_limit: group
                 .queue()
-                .zip(class.and_then(|class| class.place))
-                .is_some_and(|(queue, place)| queue.index.turns.is_at_limit(place.value)),
+                .value_of(pending.id)
+                .is_some_and(|value| group.queue().index().turns.is_at_limit(value)),
         }
     }
 }

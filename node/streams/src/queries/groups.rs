@@ -55,13 +55,13 @@ pub struct ConsumerInfo {
 
 impl GroupInfo {
     pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group, state: &State) -> GroupInfo {
-        let (position, entries_read) = group.lag_position();
+        let (position, entries_read) = group.position().lag_position();
         GroupInfo {
             group: name.clone(),
-            consumers: group.consumer_count() as u64,
+            consumers: group.consumers().count(),
             pending: group.pending().len(),
             last_delivered_id: (state.rule_set().reported_id)(group),
-            entries_read: group.entries_read(),
+            entries_read: group.position().entries_read(),
             lag: stream.entries.counters().lag(entries_read, position).map(|lag| lag + group.unread_count()),
             released: group.pending().released(),
         }
@@ -75,7 +75,7 @@ fn may_be_live(entries: &Entries, id: EntryId) -> bool {
 
 /// Estimates the number of entries after the position of a group, up to the id `end`. See [`State::estimate_lag`].
 pub(super) fn estimate_count(stream: &Stream, group: &Group, end: EntryId) -> u64 {
-    let (position, entries_read) = group.lag_position();
+    let (position, entries_read) = group.position().lag_position();
     let Some(start) = position.next() else { return 0 };
     let mut blocks = stream.entries.plan(start, end, false);
     let mut count = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
@@ -100,7 +100,7 @@ impl State {
     /// Whether there are entries that were not delivered to the group. Refuses with `GroupNotFound`.
     pub fn group_has_new(&self, stream: &StreamName, group: &GroupName) -> Result<bool, Refusal> {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
-        Ok(stream.entries.last_live().is_some_and(|last| group.last_id() < last))
+        Ok(stream.entries.last_live().is_some_and(|last| group.position().last_id() < last))
     }
 
     /// The number of entries not yet delivered to the group, also where [`GroupInfo::lag`] is unknown. Refuses with
@@ -147,7 +147,7 @@ impl State {
         after: Option<u64>,
     ) -> Result<Option<u64>, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
-        let Some(consumer) = group.number(consumer) else { return Ok(None) };
+        let Some(consumer) = group.consumers().number(consumer) else { return Ok(None) };
         if group.claim_capacity() == 0 {
             return Ok(None);
         }
@@ -168,7 +168,7 @@ impl State {
         consumer: &ConsumerName,
     ) -> Result<bool, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
-        Ok(group.number(consumer).is_some())
+        Ok(group.consumers().number(consumer).is_some())
     }
 
     /// Records that an existing consumer tried to read at `at_ms` and found nothing. Only this replica knows, until the
@@ -186,7 +186,7 @@ impl State {
 
     fn consumer(&self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> Option<&Consumer> {
         let (_, group) = self.keyspace.find_group(stream, group).ok()?;
-        group.consumer(group.number(consumer)?)
+        group.consumers().named(consumer)
     }
 
     /// At most `count` groups after `after`, in byte order of their names (XINFO GROUPS). Refuses with
@@ -221,7 +221,7 @@ impl State {
             idle_ms: now_ms.saturating_sub(consumer.seen_ms()),
             inactive_ms: consumer.active_ms().map(|active_ms| now_ms.saturating_sub(active_ms)),
         };
-        let those = group.consumers_after(after).filter_map(|(_, number)| group.consumer(number));
+        let those = group.consumers().iter_after(after);
         Ok(those.take(count as usize).map(describe).collect())
     }
 }

@@ -110,7 +110,7 @@ fn has_room(budget: &mut Budget, name: &str) -> bool {
 
 fn consumers(budget: &mut Budget, group: &Group, count: u32, offset: TimeOffset) -> Vec<ConsumerDetails> {
     let mut consumers = Vec::new();
-    for consumer in group.consumers().filter_map(|(_, number)| group.consumer(number)) {
+    for consumer in group.consumers().iter_after(None) {
         if !has_room(budget, consumer.name().as_str()) {
             break;
         }
@@ -133,7 +133,7 @@ fn pending<'a>(
     count: u32,
     offset: TimeOffset,
 ) -> Vec<PendingDetails> {
-    let owner = |pending: &Pending| group.owner_name(pending);
+    let owner = |pending: &Pending| group.consumers().owner_name(pending);
     let in_room = pending
         .take(count as usize)
         .take_while(|pending| has_room(budget, owner(pending).map_or("", ConsumerName::as_str)));
@@ -155,8 +155,8 @@ mod tests {
     /// Number of rows returned for a group with 3 pending entries and 2 consumers, of which the first has all entries,
     /// and whether rows are missing. `rows` is the limit.
     fn shown(rows: u64, count: u32) -> (usize, Vec<usize>, bool) {
-        let mut group = Group::new(1, EntryId::MIN, None);
-        let owners = ["alice", "bob"].map(|name| group.seen(&ConsumerName::new(name).unwrap(), 0));
+        let mut group = Group::new(1, EntryId::MIN, None, 0);
+        let owners = ["alice", "bob"].map(|name| group.consumers_mut().seen(&ConsumerName::new(name).unwrap(), 0));
         (1..=3).for_each(|ms| group.give(EntryId::new(ms, 0), owners[0], 0, 1));
         let mut budget = Budget::shared(0);
         budget.spend_work(WORK_MAX - rows);

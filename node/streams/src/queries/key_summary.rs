@@ -74,7 +74,7 @@ fn is_same_stream(a: &Stream, b: &Stream) -> bool {
 
 fn is_same_group(a: &Group, b: &Group) -> bool {
     let [ids_a, ids_b] = [a, b].map(|group| group.pending().iter_from(EntryId::MIN).map(|pending| pending.id));
-    a.last_id() == b.last_id() && a.policy() == b.policy() && ids_a.eq(ids_b)
+    a.position().last_id() == b.position().last_id() && a.policy() == b.policy() && ids_a.eq(ids_b)
 }
 
 fn is_same_value(a: &Value, b: &Value) -> bool {

@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::entries::segment_records::{Segment, Segments};
 use crate::stream::entries::segments::BlockRange;
-use crate::stream::group::Group;
+use crate::stream::group::{Consumer, Group};
 use crate::stream::references::References;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -222,22 +222,23 @@ impl Planner<'_> {
     /// The segments that a group which reorders its entries needs next. Its reads pass over offloaded entries while they find local
     /// ones, so only these loads let all tenants make progress.
     fn wanted_by(&self, group: &Group) -> Vec<(EntryId, Segment)> {
-        let reorders = group.unread().is_some() || group.policy().is_some_and(|policy| policy.reorders());
-        let mut consumers = group.consumers().filter_map(|(_, number)| group.consumer(number));
-        if !reorders || group.is_paused() || consumers.all(|it| it.seen_ms().saturating_add(IDLE_MS) < self.now_ms) {
+        let reorders = !group.unread().is_empty() || group.policy().is_some_and(|policy| policy.reorders());
+        let is_idle = |consumer: &Consumer| consumer.seen_ms().saturating_add(IDLE_MS) < self.now_ms;
+        if !reorders || group.limits().is_paused() || group.consumers().iter_after(None).all(is_idle) {
             return Vec::new();
         }
         let after = |id| self.stream.entries.early_id_after(id);
-        let deferred =
-            group.unread().into_iter().flat_map(|it| it.to_refill(EntryId::MIN)).filter_map(|(id, _)| after(id));
-        let segments = group.next_of_each().chain(deferred).filter_map(|id| self.segments.containing(id));
+        let deferred = group.unread().to_refill(EntryId::MIN).filter_map(|(id, _)| after(id));
+        let segments = group.queue().next_of_each().chain(deferred).filter_map(|id| self.segments.containing(id));
         let mut segments = Vec::from_iter(BTreeMap::from_iter(segments));
         let turn = self.now_ms / SEGMENT_TURN_MS % segments.len().max(1) as u64;
         segments.rotate_left(turn as usize);
         segments.truncate(GROUP_SEGMENTS_MAX);
-        segments
-            .extend(after(group.last_id()).filter(|_| !group.is_stalled()).and_then(|id| self.segments.containing(id)));
-        let repaired_after = if group.must_rewind() { Some(group.unread_after()) } else { group.rebuild_after() };
+        if !group.is_stalled() {
+            segments.extend(after(group.position().last_id()).and_then(|id| self.segments.containing(id)));
+        }
+        let repaired_after =
+            if group.must_rewind() { Some(group.unread_after()) } else { group.unread().rebuild_after() };
         segments.extend(repaired_after.and_then(after).and_then(|id| self.segments.containing(id)));
         segments
     }
@@ -265,14 +266,14 @@ impl Planner<'_> {
     fn is_needed(&self, first: EntryId, last: EntryId) -> bool {
         let positions = self.stream.entries.last_before_block(first)..last;
         self.stream.has_pending(first, last)
-            || self.stream.groups.values().any(|group| positions.contains(&group.last_id()))
+            || self.stream.groups.values().any(|group| positions.contains(&group.position().last_id()))
             || self.expires(first, self.unix_ms.saturating_add(RETENTION_DELAY_MS))
             || first == self.stream.entries.counters().first_id && self.wanted_for_room().is_some()
     }
 
     /// Returns true if a group has not passed a range, and can do so without a segment.
     fn must_look_ahead(&self, group: &Group, range: BlockRange) -> bool {
-        let Some(next) = group.last_id().next().filter(|next| *next <= range.last) else { return false };
+        let Some(next) = group.position().last_id().next().filter(|next| *next <= range.last) else { return false };
         let mut blocks = self.stream.entries.spans_from(next).take_while(|block| block.first <= range.last);
         group.may_look_ahead_alone() && blocks.all(|block| block.segment.is_none())
     }

@@ -96,8 +96,8 @@ impl State {
         group: &GroupName,
         consumer: &ConsumerName,
     ) -> impl Fn(EntryId) -> Option<(u64, u64)> + use<'a> {
-        let found =
-            self.keyspace.find_group(stream, group).ok().and_then(|(_, group)| Some((group, group.number(consumer)?)));
+        let group = self.keyspace.find_group(stream, group).ok();
+        let found = group.and_then(|(_, group)| Some((group, group.consumers().number(consumer)?)));
         move |id| {
             let (group, consumer) = found?;
             let pending = group.pending().get(id).filter(|pending| pending.consumer == Some(consumer))?;
@@ -118,8 +118,8 @@ impl State {
     ) -> Result<PendingSummary, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
         let mut consumers = Vec::new();
-        for (name, number) in group.consumers() {
-            let count = group.consumer(number).map_or(0, |consumer| consumer.pending().len() as u64);
+        for consumer in group.consumers().iter_after(None) {
+            let (name, count) = (consumer.name(), consumer.pending().len() as u64);
             if !budget.examine() || (count > 0 && !budget.admit_row(name.as_str())) {
                 break;
             }
@@ -154,7 +154,7 @@ impl State {
             if page.entries.len() == *count as usize {
                 return false;
             }
-            let owner = group.owner_name(pending);
+            let owner = group.consumers().owner_name(pending);
             let is_wanted = pending.is_claimable(*min_idle_ms, now_ms);
             if !budget.examine() || (is_wanted && !budget.admit_row(owner.map_or("", ConsumerName::as_str))) {
                 page.next = Some(pending.id);
@@ -179,7 +179,7 @@ impl State {
                 in_range.all(&mut visit);
             }
             Some(name) => {
-                if let Some(consumer) = group.number(name).and_then(|number| group.consumer(number)) {
+                if let Some(consumer) = group.consumers().named(name) {
                     let own = consumer.pending().range(*start..=*end);
                     own.filter_map(|id| group.pending().get(*id)).all(&mut visit);
                 }

@@ -70,25 +70,24 @@ impl State {
         self.keyspace.find_stream(stream)?;
         let (_, group) = self.keyspace.find_group(stream, group)?;
         let info = PolicyInfo {
-            paused: group.is_paused(),
-            in_flight: group.in_flight(),
+            paused: group.limits().is_paused(),
+            in_flight: group.pending().in_flight(),
             deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
-            waiting: Some(group.waiting_count()).filter(|entries| 0 < *entries),
-            last_passed_id: Some(group.last_id()).filter(|id| *id != (self.rule_set().reported_id)(group)),
+            waiting: Some(group.unread().waiting_count()).filter(|entries| 0 < *entries),
+            last_passed_id: Some(group.position().last_id()).filter(|id| *id != (self.rule_set().reported_id)(group)),
             ..PolicyInfo::default()
         };
-        let Some((index, row)) = group.queue().and_then(|queue| Some((&queue.index, queue.row()?))) else {
-            return Ok(info);
-        };
+        let Some(policy) = group.policy() else { return Ok(info) };
+        let index = group.queue().index();
         Ok(PolicyInfo {
-            policy: Some(row.policy.clone()),
-            ready: group.ready_count(),
+            policy: Some(policy.clone()),
+            ready: group.queue().ready_count(),
             in_backoff: index.backoff.len() as u64,
             held: index.held,
             dead: index.dead.len() as u64,
-            counters: row.counters,
-            is_circuit_open: group.is_circuit_open(),
-            is_rate_limited: group.is_rate_limited(),
+            counters: group.limits().counters(),
+            is_circuit_open: group.limits().is_circuit_open(),
+            is_rate_limited: group.limits().is_rate_limited(&index.turns),
             ..info
         })
     }
@@ -96,7 +95,7 @@ impl State {
     /// Returns true if a group has passed an entry that is not pending, and will read it later.
     pub fn is_deferred(&self, stream: &StreamName, group: &GroupName, entry: &Entry) -> bool {
         let Ok((_, group)) = self.keyspace.find_group(stream, group) else { return false };
-        group.has_passed(entry.id) && !group.has_read(entry)
+        group.position().has_passed(entry.id) && !group.has_read(entry)
     }
 
     /// The ids from `start` on that wait for their first delivery. Refuses with `GroupNotFound`.
@@ -107,7 +106,7 @@ impl State {
         start: EntryId,
     ) -> Result<impl Iterator<Item = EntryId> + use<'_>, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
-        Ok(group.unread().into_iter().flat_map(move |unread| unread.waiting().range(start..).map(|(id, _)| *id)))
+        Ok(group.unread().all_waiting().range(start..).map(|(id, _)| *id))
     }
 
     /// Returns true if an entry that a consumer has received was probably cancelled: it is no longer pending, and may have been deleted.
@@ -127,14 +126,13 @@ impl State {
         count: usize,
     ) -> Vec<EntryId> {
         let group = self.keyspace.find_group(stream, group).ok().map(|(_, group)| group);
-        let consumer = group.and_then(|group| group.consumer(group.number(consumer)?));
+        let consumer = group.and_then(|group| group.consumers().named(consumer));
         consumer.into_iter().flat_map(|consumer| consumer.pending().iter()).take(count).copied().collect()
     }
 
     /// The number of tenants whose entries wait because they have as many in flight as the policy allows.
     pub fn tenants_at_limit(&self, stream: &StreamName, group: &GroupName) -> u64 {
-        let queue = self.keyspace.find_group(stream, group).ok().and_then(|(_, group)| group.queue());
-        queue.map_or(0, |queue| queue.index.turns.count_at_limit())
+        self.keyspace.find_group(stream, group).map_or(0, |(_, group)| group.queue().index().turns.count_at_limit())
     }
 
     /// Refuses with `GroupNotFound` and `WrongType`.
@@ -146,10 +144,10 @@ impl State {
     ) -> Result<Availability, Refusal> {
         self.keyspace.check_stream(stream)?;
         let (stream, group) = self.keyspace.find_group(stream, group)?;
-        let has_capacity = group.number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
+        let has_capacity = group.consumers().number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
         Ok(match (0 < group.available(&stream.entries), has_capacity) {
             (true, true) => Availability::Entries {
-                has_policy: group.policy().is_some() || group.unread().is_some() || group.is_rewound(),
+                has_policy: group.policy().is_some() || !group.unread().is_empty() || group.position().is_rewound(),
             },
             (true, false) => Availability::OnlyForOthers,
             (false, may_claim) => Availability::Nothing { may_claim },

@@ -27,8 +27,8 @@ impl State {
         let Some(group) = self.keyspace.stream(stream).and_then(|stream| stream.groups.get(group)) else {
             return false;
         };
-        group.number(consumer).is_none() && self.keyspace.lacks_room_for(QuotaPart::Groups, stream)
-            || !group.has_ready_entries() && self.keyspace.lacks_room_for(QuotaPart::Deliveries, stream)
+        group.consumers().number(consumer).is_none() && self.keyspace.lacks_room_for(QuotaPart::Groups, stream)
+            || !group.queue().has_ready_entries() && self.keyspace.lacks_room_for(QuotaPart::Deliveries, stream)
     }
 
     /// The quota of a stream, if it refuses new values and scheduled entries for lack of memory.

@@ -8,8 +8,8 @@ use crate::limits::BLOCK_ENTRIES;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::group::Group;
+use crate::stream::group::note::Stage;
 use crate::stream::group::pending::Pending;
-use crate::stream::group::queue::Stage;
 use crate::types::capacity::Capacity;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -248,7 +248,9 @@ impl State {
 
     /// Returns true if the positions of all groups are after `id`. A group that looks ahead need not have delivered what it has passed.
     pub fn have_all_passed(&self, stream: &StreamName, id: EntryId) -> bool {
-        self.keyspace.stream(stream).is_some_and(|stream| stream.groups.values().all(|group| id < group.last_id()))
+        self.keyspace
+            .stream(stream)
+            .is_some_and(|stream| stream.groups.values().all(|group| id < group.position().last_id()))
     }
 
     fn describe_group(
@@ -262,7 +264,8 @@ impl State {
         let clock_ms = self.time_offset().to_clock(now_ms);
         let counters = stream.entries.counters();
         let pending = group.pending();
-        let (lag_position, entries_read) = group.lag_position();
+        let index = group.queue().index();
+        let (lag_position, entries_read) = group.position().lag_position();
         let lag = counters.lag(entries_read, lag_position).unwrap_or_else(|| {
             let lag = estimate_count(stream, group, EntryId::MAX);
             *work += lag / BLOCK_ENTRIES as u64;
@@ -270,19 +273,22 @@ impl State {
         });
         let lag = lag.saturating_add(group.unread_count());
         let age_of = |pending: &Pending| {
-            let since_delivery_ms = pending.consumer.map_or(0, |_| clock_ms.saturating_sub(group.began_ms(pending)));
+            let since_delivery_ms =
+                pending.consumer.map_or(0, |_| clock_ms.saturating_sub(group.queue().began_ms(pending)));
             age_ms(pending.id, now_ms).unwrap_or(since_delivery_ms)
         };
         let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| (first.id, age_of(first)));
         let undelivered_ms = stream.entries.early_id_after(group.unread_after()).and_then(|id| age_ms(id, now_ms));
         let lease_ms = group.policy().and_then(|policy| policy.lease_ms);
-        let is_overdue =
-            |it: &Pending| group.lease_end_ms(it).unwrap_or(it.delivered_ms).saturating_add(LATE_MS) <= clock_ms;
+        let is_overdue = |it: &Pending| {
+            group.limits().lease_end_ms(it).unwrap_or(it.delivered_ms).saturating_add(LATE_MS) <= clock_ms
+        };
         let overdue = pending.in_order_from(Some(0)).next().filter(|first| is_overdue(first));
         let longest_delivery = overdue.or_else(|| group.longest_delivery()).and_then(|first| {
-            let held_ms = clock_ms.saturating_sub(group.began_ms(first));
+            let held_ms = clock_ms.saturating_sub(group.queue().began_ms(first));
             let (is_overdue, is_long) = (overdue.is_some(), lease_ms.unwrap_or(0) + LATE_MS <= held_ms);
-            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), held_ms, is_overdue, is_long })
+            let consumer = group.consumers().owner_name(first)?.clone();
+            Some(InFlight { id: first.id, consumer, held_ms, is_overdue, is_long })
         });
         let has_long_delivery = longest_delivery.as_ref().is_some_and(|delivery| delivery.is_long);
         let waiting_ms = oldest_pending.map(|(_, ms)| ms).max(undelivered_ms).unwrap_or(0);
@@ -290,21 +296,23 @@ impl State {
         let is_skipping = is_skipping(stream, group, now_ms);
         let mut has_stopped = || {
             // Consumers that are busy with long jobs receive nothing either.
-            if group.is_rate_limited() || lease_ms.is_some() && longest_delivery.is_some() {
+            if group.limits().is_rate_limited(&index.turns) || lease_ms.is_some() && longest_delivery.is_some() {
                 return false;
             }
             // Deferred entries wait for pending ones and not for a reader, and so does an entry in its backoff.
-            let next = stream.entries.early_id_after(group.last_id());
-            let ready = if group.policy().is_some() { group.ready_count() } else { pending.released() };
+            let next = stream.entries.early_id_after(group.position().last_id());
+            let ready = if group.policy().is_some() { group.queue().ready_count() } else { pending.released() };
             let is_late = next.is_some_and(|id| age_ms(id, now_ms).is_none_or(|ms| LATE_MS <= ms))
                 || 0 < ready && has_late_pending
-                || 0 < group.available(&stream.entries) && group.unread().is_some() && undelivered_ms >= Some(LATE_MS);
+                || 0 < group.available(&stream.entries)
+                    && !group.unread().is_empty()
+                    && undelivered_ms >= Some(LATE_MS);
             is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), work)
         };
         let dead_letters = self.dead_letters(group);
-        let trimmed_unread_ago_ms = group.trimmed_unread().map(|(_, at_ms)| now_ms.saturating_sub(at_ms));
+        let trimmed_unread_ago_ms = group.position().trimmed_unread().map(|(_, at_ms)| now_ms.saturating_sub(at_ms));
         let has_lost = trimmed_unread_ago_ms.is_some_and(|ms| ms < RECENT_LOSS_MS);
-        let health = if group.is_paused() || group.is_circuit_open() {
+        let health = if group.limits().is_paused() || group.limits().is_circuit_open() {
             GroupHealth::Paused
         } else if is_skipping || longest_delivery.as_ref().is_some_and(|it| it.is_overdue) || has_stopped() {
             GroupHealth::Stuck
@@ -316,10 +324,10 @@ impl State {
             GroupHealth::Ok
         };
         let removed = counters.entries_added.saturating_sub(counters.length);
-        let is_overtaken = counters.length == 0 || group.last_id() < counters.first_id;
+        let is_overtaken = counters.length == 0 || group.position().last_id() < counters.first_id;
         let delivery_counts = || pending.iter_from(EntryId::MIN).map(|it| it.delivery_count);
         *work += pending.len().min(PENDING_COMPARED_MAX) / PENDING_PER_WORK_UNIT;
-        let queue = group.queue();
+        let missed = group.position().entries_read().map_or(0, |read| removed.saturating_sub(read));
         GroupReport {
             stream: stream_name.clone(),
             group: group_name.clone(),
@@ -330,22 +338,22 @@ impl State {
             waiting_ms,
             dead_letters,
             dead_letter_stream: group.policy().and_then(|policy| policy.dead_letter_stream.clone()),
-            consumers: group.consumer_count() as u64,
+            consumers: group.consumers().count(),
             entries_added: counters.entries_added,
-            missed: group.entries_read().filter(|_| is_overtaken).map_or(0, |read| removed.saturating_sub(read)),
+            missed: if is_overtaken { missed } else { 0 },
             longest_delivery,
-            position: group.last_id(),
+            position: group.position().last_id(),
             is_skipping,
-            is_paused: group.is_paused(),
-            is_circuit_open: group.is_circuit_open(),
+            is_paused: group.limits().is_paused(),
+            is_circuit_open: group.limits().is_circuit_open(),
             oldest_deliveries: delivery_counts().next().unwrap_or(0),
             most_deliveries: delivery_counts().take(PENDING_COMPARED_MAX as usize).max().unwrap_or(0),
-            held: queue.map_or(0, |queue| queue.index.held),
-            unstored_dead_letters: queue.map_or(0, |queue| queue.index.dead.len() as u64),
-            dead_lettered: queue.and_then(|queue| queue.row()).map_or(0, |row| row.counters.dead_lettered),
+            held: index.held,
+            unstored_dead_letters: index.dead.len() as u64,
+            dead_lettered: group.limits().counters().dead_lettered,
             look_ahead_stop: look_ahead_stop(stream, group),
-            waiting: group.waiting_count(),
-            trimmed_unread: group.trimmed_unread().map_or(0, |(count, _)| count),
+            waiting: group.unread().waiting_count(),
+            trimmed_unread: group.position().trimmed_unread().map_or(0, |(count, _)| count),
             trimmed_unread_ago_ms,
             deferred: group.deferred_entries(),
         }
@@ -353,23 +361,23 @@ impl State {
 
     /// Several groups may share a dead-letter stream, and clients may delete from it, so only its entries tell the number.
     fn dead_letters(&self, group: &Group) -> u64 {
-        let Some(row) = group.queue().and_then(|queue| queue.row()) else { return 0 };
-        let letters = row.policy.dead_letter_stream.as_ref().and_then(|name| self.keyspace.stream(name));
+        let counters = group.limits().counters();
+        let letters = group.policy().and_then(|policy| self.keyspace.stream(policy.dead_letter_stream.as_ref()?));
         let length = letters.map_or(0, |letters| letters.entries.counters().length);
-        row.counters.dead_lettered.saturating_sub(row.counters.redriven).min(length)
+        counters.dead_lettered.saturating_sub(counters.redriven).min(length)
     }
 }
 
 fn look_ahead_stop(stream: &Stream, group: &Group) -> Option<LookAheadStop> {
     if group.is_stalled() {
-        return Some(if group.has_earlier_partitions() {
+        return Some(if group.unread().has_earlier_partitions() {
             LookAheadStop::PolicyChanged
         } else {
             LookAheadStop::TooManyWaiting
         });
     }
     group.policy().filter(|policy| policy.reorders())?;
-    let starts = group.refill_after().into_iter().chain([group.last_id(), group.unread_after()]);
+    let starts = group.refill_after().into_iter().chain([group.position().last_id(), group.unread_after()]);
     let mut next = starts.filter_map(|id| stream.entries.early_id_after(id));
     next.find_map(|id| stream.entries.offloaded_at(id)).map(|_| LookAheadStop::Offloaded)
 }
@@ -377,7 +385,7 @@ fn look_ahead_stop(stream: &Stream, group: &Group) -> Option<LookAheadStop> {
 /// A position between the last entry and the present skips nothing, unless the ids of the stream are counters.
 fn is_skipping(stream: &Stream, group: &Group, now_ms: u64) -> bool {
     let last_id = stream.entries.counters().last_id;
-    let position = group.last_id();
+    let position = group.position().last_id();
     let has_counters = !last_id.is_zero() && last_id.ms < FIRST_TIME_MS;
     last_id < position && (now_ms < position.ms || has_counters)
 }
@@ -389,7 +397,7 @@ fn has_late_pending(group: &Group, age_of: impl Fn(&Pending) -> u64, work: &mut 
         if age_of(pending) < LATE_MS {
             return false;
         }
-        let note = group.queue().and_then(|queue| queue.note(pending.id));
+        let note = group.queue().note(pending.id);
         let is_in_backoff = note.is_some_and(|note| matches!(note.stage, Stage::Backoff(_)));
         let is_within_lease = has_lease && pending.consumer.is_some();
         if !is_in_backoff && !is_within_lease {
@@ -403,6 +411,6 @@ fn has_late_pending(group: &Group, age_of: impl Fn(&Pending) -> u64, work: &mut 
 /// Returns true if a consumer has received an entry after a time. As in Redis, a read with NOACK is no activity, so the last
 /// read counts for a consumer that has never had a pending entry.
 fn has_delivered_since(group: &Group, since_ms: u64, work: &mut u64) -> bool {
-    let consumers = group.consumers().filter_map(|(_, number)| group.consumer(number));
+    let consumers = group.consumers().iter_after(None);
     consumers.inspect(|_| *work += 1).any(|consumer| since_ms < consumer.active_ms().unwrap_or(consumer.seen_ms()))
 }

@@ -142,7 +142,7 @@ impl State {
         let nth = usize::try_from(rng.below(groups)).unwrap_or_default();
         if let Some((name, group)) = stream.groups.iter().nth(nth) {
             plan.hash.bytes(name.as_str().as_bytes());
-            let from = rng.between(counters.first_id, group.last_id());
+            let from = rng.between(counters.first_id, group.position().last_id());
             sample_group(group, from, &mut plan.hash);
         }
     }
@@ -163,18 +163,18 @@ fn sample_index(entries: &Entries, sampled: &[Entry], blocks: &dyn Blocks, hash:
 }
 
 fn sample_group(group: &Group, from: EntryId, hash: &mut Hash) {
-    hash.id(group.last_id());
-    hash.option(group.entries_read());
-    hash.number(group.consumer_count() as u64);
+    hash.id(group.position().last_id());
+    hash.option(group.position().entries_read());
+    hash.number(group.consumers().count());
     // Groups of earlier versions have no policy, so their hash is unchanged.
-    if let Some(queue) = group.queue() {
-        let index = &queue.index;
+    if group.policy().is_some() {
+        let index = group.queue().index();
         [index.ready.len(), index.backoff.len(), index.dead.len()].into_iter().for_each(|len| hash.number(len as u64));
         hash.number(index.held);
     }
     for pending in group.pending().iter_from(from).take(PENDING) {
         hash.id(pending.id);
-        let owner = group.owner_name(pending).map_or("", |name| name.as_str());
+        let owner = group.consumers().owner_name(pending).map_or("", |name| name.as_str());
         hash.bytes(owner.as_bytes());
         hash.option(pending.consumer);
         hash.number(pending.delivered_ms);

@@ -42,16 +42,16 @@ impl Stream {
     /// A group without consumers, or a paused one, skips nothing, so that a wrong filter can still be corrected.
     fn skip_filtered(&mut self, previous: EntryId, id: EntryId, fields: &Fields) {
         let skips = |group: &Group| {
-            (previous..id).contains(&group.last_id())
+            (previous..id).contains(&group.position().last_id())
                 && group.policy().is_some_and(|policy| policy.filter.is_some() && !policy.accepts(fields))
-                && 0 < group.consumer_count()
-                && !group.is_paused()
+                && 0 < group.consumers().count()
+                && !group.limits().is_paused()
         };
         let names = self.tracking.iter().flat_map(|tracking| tracking.filtering.iter());
         let names: Vec<_> = names.filter(|name| self.groups.get(name).is_some_and(|it| skips(it))).cloned().collect();
         for name in &names {
             let Some((entries, group)) = self.with_group(name) else { continue };
-            group.set_position(id, entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
+            group.set_position(id, group.position().entries_read_at(id, entries.counters()));
             group.count_filtered(id);
         }
     }

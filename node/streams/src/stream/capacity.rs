@@ -22,13 +22,13 @@ impl Stream {
         count_after: impl Fn(EntryId) -> Result<u64, E>,
     ) -> Result<u64, E> {
         let counters = self.entries.counters();
-        let (position, entries_read) = group.lag_position();
+        let (position, entries_read) = group.position().lag_position();
         // Clients can set the counters, and a wrong number must not keep the stream full.
         let mut new = match self.entries.last_live().is_some_and(|last| position < last) {
             true => counters.lag(entries_read, position).map_or_else(|| count_after(position), Ok)?,
             false => 0,
         };
-        for (after, last) in group.ranges_to_skip().take(SKIPPED_RANGES_MAX) {
+        for (after, last) in group.position().ranges_to_skip().take(SKIPPED_RANGES_MAX) {
             let after = self.entries.round_up(after, is_estimate);
             new = new.saturating_sub(count_after(after)?.saturating_sub(count_after(last)?));
         }

@@ -1,7 +1,7 @@
 //! The format of a dead letter: the fields of the entry, followed by six fields about its origin.
 
 use super::entries::Entries;
-use super::group::queue::Failure;
+use super::group::note::Failure;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;

@@ -40,7 +40,7 @@ impl Stream {
     /// Makes the next trims examine all entries that a group has passed. It is for rare changes, and visits each group.
     pub(crate) fn add_all_passed(&mut self) {
         if self.finished().is_some()
-            && let Some(last) = self.groups.values().map(|group| group.last_passed()).max()
+            && let Some(last) = self.groups.values().map(|group| group.position().last_passed()).max()
         {
             self.add_finished(EntryId::MIN, last);
         }
@@ -72,7 +72,7 @@ impl Stream {
     /// Must be called before a group is added. That group may start after entries that exist, or that come later.
     pub(super) fn note_new_group(&mut self, group: &Group) {
         let first = if self.groups.is_empty() { Some(EntryId::MIN) } else { self.entries.counters().last_id.next() };
-        first.into_iter().for_each(|first| self.add_finished(first, group.last_passed()));
+        first.into_iter().for_each(|first| self.add_finished(first, group.position().last_passed()));
     }
 
     /// Must be called after a group was deleted.

@@ -107,7 +107,8 @@ impl Stream {
         let has_pending = self.has_pending(block.first, block.last);
         if let Some(segment) = block.segment {
             // Its range must tell whether a group refers to it. When it is loaded, its entries are examined again.
-            let is_passed = block.last <= end && self.groups.values().all(|group| block.last <= group.last_id());
+            let is_passed =
+                block.last <= end && self.groups.values().all(|group| block.last <= group.position().last_id());
             let must_stay = has_pending || !self.entries.may_delete_unread(block.key);
             if is_passed && (must_stay || self.may_be_unread(block.first, block.last)) {
                 return Ok(Step::up_to(block.last, BLOCK_ENTRIES as u64));

@@ -63,17 +63,17 @@ impl Stream {
         for name in names.iter().filter(|_| counters.length < before.counters().length) {
             let Some((_, group)) = self.with_group(name) else { continue };
             // These cannot be read again, so a failure must lead to a retry.
-            while let Some(id) = group.first_replayed().filter(is_trimmed) {
-                group.set_replay(id, None);
+            while let Some(id) = group.queue().first_replayed().filter(is_trimmed) {
+                group.queue_mut().set_replay(id, None);
             }
             let mut from = Some(before.counters().first_id);
             while let Some(id) =
                 from.and_then(|from| Some(group.pending().iter_from(from).next()?.id)).filter(is_trimmed)
             {
-                if group.copy_of(id).is_none()
+                if group.queue().copy_of(id).is_none()
                     && let Some(entry) = cursor.get(id)?
                 {
-                    if !group.keep_fields(id, entry) {
+                    if !group.queue_mut().keep_fields(id, entry) {
                         break;
                     }
                     *room = room.map(|room| room.saturating_sub(KEPT_ENTRY_BYTES + entry.packed_len() as u64));
@@ -97,7 +97,7 @@ impl Stream {
         for group in names.iter().filter_map(|name| self.groups.get(name)) {
             let ids = group.pending().iter_from(self.entries.counters().first_id).map(|pending| pending.id);
             let mut of_group = 0;
-            for id in ids.take_while(|id| *id <= last).filter(|id| group.copy_of(*id).is_none()) {
+            for id in ids.take_while(|id| *id <= last).filter(|id| group.queue().copy_of(*id).is_none()) {
                 let bytes = match cursor.get(id) {
                     Ok(Some(entry)) => KEPT_ENTRY_BYTES + entry.packed_len() as u64,
                     Ok(None) => continue,
@@ -106,7 +106,7 @@ impl Stream {
                     Err(error) => return Err(error),
                 };
                 of_group += bytes;
-                if group.room_for_copies() < of_group {
+                if group.queue().room_for_copies() < of_group {
                     break;
                 }
                 *needed.entry(id).or_default() += bytes;

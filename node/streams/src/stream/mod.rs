@@ -287,9 +287,11 @@ impl Stream {
     pub(crate) fn note_new_ids(&mut self) {
         self.forget_unfinished();
         self.add_all_passed();
-        let listing = self.groups.iter().filter(|(_, group)| group.lists_deferred());
+        let listing = self.groups.iter().filter(|(_, group)| group.unread().lists_deferred());
         for name in listing.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.with_group(&name).into_iter().for_each(|(_, group)| group.forget_deferred_ids());
+            if let Some(ids) = self.with_group(&name).and_then(|(_, group)| group.deferred_ids_mut()) {
+                ids.clear();
+            }
         }
     }
 

@@ -22,7 +22,7 @@ impl Group {
     }
 
     fn uses_earlier_policy(&self) -> bool {
-        self.is_rewound() || self.has_earlier_partitions()
+        self.position().is_rewound() || self.unread().has_earlier_partitions()
     }
 }
 

@@ -9,12 +9,12 @@ impl Stream {
     /// Whether a group has an entry pending or will still deliver it. `None` if only the entry itself can tell.
     pub(crate) fn is_known_unfinished(&self, group: &Group, id: EntryId) -> Option<bool> {
         let counters = self.entries.counters();
-        if group.pending().get(id).is_some() || group.waiting(id).is_some() {
+        if group.pending().get(id).is_some() || group.unread().waiting(id).is_some() {
             Some(true)
         } else if id < counters.first_id || self.entries.last_live() < Some(id) {
             Some(false)
-        } else if group.has_passed(id) {
-            if group.has_deferred() || group.is_rewound() { None } else { Some(false) }
+        } else if group.position().has_passed(id) {
+            if group.has_deferred() || group.position().is_rewound() { None } else { Some(false) }
         } else if self.entries.last_live() == Some(id) {
             Some(true)
         } else {

@@ -3,7 +3,7 @@
 use super::Stream;
 use super::finished_trim::Charge;
 use super::group::Group;
-use super::group::queue::Stage;
+use super::group::note::Stage;
 use super::node_size::{NodeSize, Nodes};
 use super::references::{References, Removal};
 use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
@@ -40,13 +40,13 @@ impl Stream {
             References::Delete => self.forget(id),
             References::Acked => {
                 let is_undelivered =
-                    self.groups.values().any(|group| group.refers_after() < id || !group.has_passed(id));
+                    self.groups.values().any(|group| group.refers_after() < id || !group.position().has_passed(id));
                 if is_undelivered || self.is_pending(id) {
                     return Ok(Removal::Referenced);
                 }
             }
         }
-        let has_unread = |group: &Group| group.unread().is_some() || group.is_rewound();
+        let has_unread = |group: &Group| !group.unread().is_empty() || group.position().is_rewound();
         let behind = self.groups.iter().filter(|(_, group)| has_unread(group) && group.unread_after() < id);
         for name in behind.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             let Some((entries, group)) = self.with_group(&name) else { continue };
@@ -57,23 +57,23 @@ impl Stream {
             if references == References::Acked {
                 return Ok(Removal::Referenced);
             }
-            let _ = group.forget_waiting(id) || group.uncount_deferred(entry);
-            group.uncount_rewound(id, 1);
+            let _ = group.queue_mut().forget_waiting(id) || group.uncount_deferred(entry);
+            group.position_mut().uncount_rewound(id, 1);
         }
         if !self.entries.delete(id, blocks)? {
             return Ok(Removal::NotFound);
         }
         // The entry cannot be read again, so the end of its delivery must not make it unread.
-        let replaying = self.groups.iter().filter(|(_, group)| group.replays(id));
+        let replaying = self.groups.iter().filter(|(_, group)| group.queue().replays(id));
         for name in replaying.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.with_group(&name).into_iter().for_each(|(_, group)| group.set_replay(id, None));
+            self.with_group(&name).into_iter().for_each(|(_, group)| group.queue_mut().set_replay(id, None));
         }
         Ok(Removal::Deleted)
     }
 
     /// Returns true if a group has its own copy of a trimmed or redriven entry.
     pub(crate) fn is_kept(&self, id: EntryId) -> bool {
-        self.groups.values().any(|group| group.copy_of(id).is_some())
+        self.groups.values().any(|group| group.queue().copy_of(id).is_some())
     }
 
     /// Must follow the deletion of an entry. No retry can deliver it, so the next read of each group discards it, which frees its
@@ -82,11 +82,13 @@ impl Stream {
         if !self.has_timers() {
             return;
         }
-        let is_in_backoff = |group: &Group| matches!(group.stage(id), Some(Stage::Backoff(_)));
-        let groups = self.groups.iter().filter(|(_, group)| is_in_backoff(group) && group.copy_of(id).is_none());
+        let is_in_backoff =
+            |group: &Group| group.queue().note(id).is_some_and(|note| matches!(note.stage, Stage::Backoff(_)));
+        let groups =
+            self.groups.iter().filter(|(_, group)| is_in_backoff(group) && group.queue().copy_of(id).is_none());
         for name in groups.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             if let Some((_, group)) = self.with_group(&name) {
-                group.end_backoff(id);
+                group.queue_mut().set_stage(id, Stage::Ready);
             }
         }
     }
@@ -277,9 +279,12 @@ impl Stream {
 
     /// Returns false if all groups have read all entries from `first` to `last`.
     pub(crate) fn may_be_unread(&self, first: EntryId, last: EntryId) -> bool {
-        self.groups.values().any(|group| match group.unread() {
-            Some(unread) => group.last_id() < last || unread.overlaps(first, last),
-            None => group.unread_after() < last,
+        self.groups.values().any(|group| {
+            if group.unread().is_empty() {
+                group.unread_after() < last
+            } else {
+                group.position().last_id() < last || group.unread().overlaps(first, last)
+            }
         })
     }
 

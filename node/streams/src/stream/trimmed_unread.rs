@@ -12,7 +12,8 @@ const ENTRY_BYTES: u64 = 64;
 
 /// Returns true if the fields of an entry decide whether the group would have received it.
 fn depends_on_fields(group: &Group) -> bool {
-    group.unread_after() < group.last_passed() || group.policy().is_some_and(|policy| policy.filter.is_some())
+    group.unread_after() < group.position().last_passed()
+        || group.policy().is_some_and(|policy| policy.filter.is_some())
 }
 
 impl Stream {
@@ -27,11 +28,12 @@ impl Stream {
         let first = self.entries.counters().first_id;
         // A replayed entry becomes unread when DELREF ends its delivery.
         let may_lose =
-            |group: &Group| group.unread_after() < last || group.first_replayed().is_some_and(|id| id <= last);
+            |group: &Group| group.unread_after() < last || group.queue().first_replayed().is_some_and(|id| id <= last);
         let behind = || self.groups.iter().filter(|(_, group)| may_lose(group));
         let names: Vec<_> = behind().map(|(name, _)| name.clone()).collect();
         // The blocks of the clone stay in the store until the next checkpoint.
-        let needs_entries = !names.is_empty() && behind().any(|(_, it)| first <= it.last_id() || depends_on_fields(it));
+        let needs_entries =
+            !names.is_empty() && behind().any(|(_, it)| first <= it.position().last_id() || depends_on_fields(it));
         let before = needs_entries.then(|| self.entries.clone());
         let removed = trim(self)?;
         let counters = *self.entries.counters();
@@ -44,7 +46,7 @@ impl Stream {
                 Some(before) => count_lost(group, before, (end, counters.length), &mut bytes_left, blocks)?,
                 None => removed,
             };
-            group.count_trimmed_unread(lost, unix_ms);
+            group.position_mut().count_trimmed_unread(lost, unix_ms);
         }
         Ok(removed)
     }
@@ -70,12 +72,12 @@ fn count_lost(
             }
             (counted, *bytes_left) = (id, bytes_left.saturating_sub(ENTRY_BYTES + entry.packed_len() as u64));
             let is_wanted = |group: &Group| group.policy().is_none_or(|policy| policy.admit(entry.packed()).is_some());
-            let is_lost = group.forget_waiting(id)
+            let is_lost = group.queue_mut().forget_waiting(id)
                 || group.uncount_deferred(entry)
                 || !group.has_read_packed(id, entry.packed()) && is_wanted(group);
             lost += u64::from(is_lost);
             if is_lost && !group.stays_pending(id) {
-                group.uncount_rewound(id, 1);
+                group.position_mut().uncount_rewound(id, 1);
             }
             true
         });
@@ -85,14 +87,14 @@ fn count_lost(
         }
     }
     if !is_complete {
-        lost += group.forget_waiting_in(counted, end);
-        if group.unread().is_some_and(|unread| !unread.deferred().is_empty()) {
+        lost += group.queue_mut().forget_waiting_in(counted, end);
+        if !group.unread().deferred().is_empty() {
             lost += group.uncount_deferred_in(counted, end, before.estimate_up_to());
         }
-        if group.last_id() < end {
-            let after = counted.max(group.last_id());
+        if group.position().last_id() < end {
+            let after = counted.max(group.position().last_id());
             let new = before.count_after(after, blocks)?.saturating_sub(length);
-            group.uncount_rewound(after.next().unwrap_or(end), new);
+            group.position_mut().uncount_rewound(after.next().unwrap_or(end), new);
             lost += new;
         }
     }

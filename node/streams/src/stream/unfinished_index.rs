@@ -36,7 +36,7 @@ impl UnfinishedIndex {
         let old = self.bounds.remove(name);
         old.into_iter().for_each(|old| _ = self.ordered.remove(&(old.unfinished, name.clone())));
         let Some(group) = group else { return };
-        let (position, entries_read) = group.lag_position();
+        let (position, entries_read) = group.position().lag_position();
         let added = i128::from(entries.counters().entries_added);
         // The lag comes either from the group's counter, which clients can set, or from the entries.
         let by_counter = entries_read.map(|read| -i128::from(read));

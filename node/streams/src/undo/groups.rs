@@ -98,9 +98,9 @@ impl GroupPlanner {
         }
         let id = entry.id;
         let live = self.live.as_deref();
-        let has_read = live.filter(|_| *is_live).map(|live| live.has_read(entry) && !live.replays(id));
+        let has_read = live.filter(|_| *is_live).map(|live| live.has_read(entry) && !live.queue().replays(id));
         // The group was moved back before the mistake. So it must get this entry again, whatever the result of that delivery.
-        if lost_id.is_some_and(|old| self.lost.replays(old)) {
+        if lost_id.is_some_and(|old| self.lost.queue().replays(old)) {
             self.upcoming.push(id);
             if has_read.is_none_or(|has_read| has_read && since.skipped.contains(id)) {
                 self.gained += 1;
@@ -130,8 +130,7 @@ impl GroupPlanner {
         let stays_pending = is_pending || !is_upcoming && lost_pending.is_some_and(|it| it.id == id);
         self.upcoming.extend(is_upcoming.then_some(id));
         self.returning.extend((stays_pending && !is_finished && (!is_live || is_replayed)).then_some(id));
-        let is_redriven =
-            || live.and_then(|it| it.queue()?.note(id)).is_some_and(|it| it.copy.is_some() && !it.is_kept);
+        let is_redriven = || live.and_then(|it| it.queue().note(id)).is_some_and(|it| it.copy.is_some() && !it.is_kept);
         if is_finished && since.was_moved && (is_pending || has_read == Some(false)) && !is_redriven() {
             self.spared += u64::from(has_read != Some(false));
             self.finished.push(previous, id);
@@ -186,11 +185,14 @@ impl GroupPlanner {
             let is_damaged = !is_same
                 || returning.binary_search(&id).is_ok()
                 || lost.policy().is_none()
-                    && lost.owner_name(pending).is_some_and(|owner| since.deleted_consumers.contains(owner));
+                    && lost
+                        .consumers()
+                        .owner_name(pending)
+                        .is_some_and(|owner| since.deleted_consumers.contains(owner));
             let is_known =
                 since.acknowledged.contains(&id) || live.as_ref().is_some_and(|live| live.pending().get(id).is_some());
             let is_erased =
-                lost.copy_of(id).zip(reader.loss.as_ref()).is_some_and(|(copy, it)| it.since.has_erased(copy));
+                lost.queue().copy_of(id).zip(reader.loss.as_ref()).is_some_and(|(copy, it)| it.since.has_erased(copy));
             if !is_damaged || is_known || is_erased || upcoming.binary_search(&id).is_ok() || reader.new_id(id) != id {
                 restored.remove_pending(id);
             }
@@ -201,9 +203,10 @@ impl GroupPlanner {
         let mut changes = Vec::new();
         if let Some(live) = &live {
             // A claim can drop these until the last step, if the live stream lacks their entries. So can the end of a replayed delivery.
-            let endangered = returning.iter().filter(|id| live.copy_of(**id).is_none() || !live.stays_pending(**id));
+            let endangered =
+                returning.iter().filter(|id| live.queue().copy_of(**id).is_none() || !live.stays_pending(**id));
             endangered.filter_map(|id| live.pending().get(*id)).for_each(|it| restored.copy_pending(live, it));
-            if live.unread().is_none() && !live.can_deliver(&unread) {
+            if live.unread().is_empty() && !live.can_deliver(&unread) {
                 return Err(format!("the group {name} has deferred entries; repeat the command when it has read them"));
             }
             let fields = Policy::partition_fields;
@@ -216,13 +219,13 @@ impl GroupPlanner {
             changes.extend((0 < gained).then(|| format!("gets {gained} entries that it has not received")));
             changes.extend((0 < spared).then(|| format!("skips {spared} entries that it has received")));
             changes.extend((0 < pending).then(|| format!("gets {pending} pending entries back")));
-            restored.set_paused(lost.is_paused() && !is_same && !live.is_paused());
-            changes.extend(restored.is_paused().then(|| "is paused again".to_owned()));
+            restored.limits_mut().set_paused(lost.limits().is_paused() && !is_same && !live.limits().is_paused());
+            changes.extend(restored.limits().is_paused().then(|| "is paused again".to_owned()));
             changes.extend(policy.is_some().then(|| "gets its policy back".to_owned()));
         } else {
             if 0 < read.len() + unread.len() {
                 restored.forget_unread();
-                restored.set_replays(None);
+                restored.queue_mut().set_replays(None);
             }
             changes.push(format!("returns with {pending} pending entries"));
         }

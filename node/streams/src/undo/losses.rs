@@ -542,8 +542,8 @@ impl Loss {
             match (before.groups.get(name), after.and_then(|stream| stream.groups.get(name))) {
                 (Some(old), new) if new.is_none_or(|new| effect == Effect::GroupMoved && !new.has_position_of(old)) => {
                     // Its deferred entries, as far as the acknowledgements between them are known.
-                    since.skip(old.unread_after(), old.last_passed().min(lost.entries.counters().last_id));
-                    since.position = since.position.max(old.last_passed());
+                    since.skip(old.unread_after(), old.position().last_passed().min(lost.entries.counters().last_id));
+                    since.position = since.position.max(old.position().last_passed());
                 }
                 // The undo of that damage does not know the group, and may put entries before its position.
                 (None, _) => since.skip(since.position, before.entries.counters().last_id),
@@ -609,7 +609,9 @@ impl Loss {
                 let missed = std::mem::take(&mut self.since.groups).into_iter().filter_map(|(name, mut since)| {
                     let (_, group) = after.keyspace.find_group(&target, &name).ok()?;
                     // An entry with a copy may have been redriven.
-                    since.acknowledged.retain(|id| group.pending().get(*id).is_some() && group.copy_of(*id).is_none());
+                    since
+                        .acknowledged
+                        .retain(|id| group.pending().get(*id).is_some() && group.queue().copy_of(*id).is_none());
                     Some((name, since.acknowledged))
                 });
                 self.since = Since { is_undone: true, missed: missed.collect(), ..Since::default() };
@@ -694,7 +696,7 @@ impl Loss {
                         states.map(|state| state.keyspace.find_group(key, name).ok().map(|(_, group)| group))
                         && old.is_none_or(|old| !old.has_position_of(new))
                     {
-                        group.skip(group.position, new.last_id());
+                        group.skip(group.position, new.position().last_id());
                         group.was_moved = true;
                     }
                 }

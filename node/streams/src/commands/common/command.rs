@@ -352,7 +352,7 @@ impl Command {
             let group =
                 stream.filter(|stream| stream.has_timers()).and_then(|it| it.groups.get(self.delivering_group()?));
             for id in ids {
-                if let Some(fields) = group.and_then(|group| group.copy_of(*id)) {
+                if let Some(fields) = group.and_then(|group| group.queue().copy_of(*id)) {
                     payloads.push(Some(Entry { id: *id, fields: fields.clone() }));
                     continue;
                 }

@@ -12,13 +12,13 @@ impl Claim {
     #[inline]
     pub(in crate::commands) fn check_pause(&self, group: &Group, now_ms: u64) -> Result<(), Refusal> {
         // A client must get the entries of the commands before a continuation.
-        if !group.is_paused() || self.is_continuation {
+        if !group.limits().is_paused() || self.is_continuation {
             return Ok(());
         }
         let named = self.ids.iter().filter_map(|id| group.pending().get(*id));
         let idle: Vec<_> = named.filter(|pending| pending.is_claimable(self.min_idle_ms, now_ms)).collect();
         let extends_lease =
-            self.ids_only && idle.iter().any(|pending| group.owner_name(pending) == Some(&self.consumer));
+            self.ids_only && idle.iter().any(|pending| group.consumers().owner_name(pending) == Some(&self.consumer));
         if idle.is_empty() || extends_lease {
             return Ok(());
         }

@@ -212,8 +212,8 @@ impl State {
             ahead.add_ids(found, reclassified, Need::Bodies, &mut work_left);
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
-            let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
-            let deferred = group.rebuild_after().map(|after| (after, SKIPPED_ENTRIES));
+            let new = (group.position().last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
+            let deferred = group.unread().rebuild_after().map(|after| (after, SKIPPED_ENTRIES));
             let need = if group.must_look_ahead() { Need::Scan } else { Need::Bodies };
             for (after, count) in deferred.into_iter().chain([new]) {
                 let plan = self.read(&ReadQuery { stream: stream.clone(), after, count });
@@ -243,7 +243,7 @@ impl State {
             }
             Timer::DeadLetters { stream, group } => {
                 let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { return };
-                let dead = group.queue().into_iter().flat_map(|queue| queue.index.dead.iter().copied());
+                let dead = group.queue().index().dead.iter().copied();
                 ahead.add_ids(stream, dead.take(FIRED_ENTRIES_MAX as usize), Need::Bodies, work_left);
             }
             _ => {}
@@ -257,7 +257,7 @@ impl State {
             let Ok((stream, group)) = self.keyspace.find_group(&of_stream.stream, &read.group) else { continue };
             match (of_stream.from, read.claim_min_idle_ms) {
                 (GroupReadFrom::PendingAfter(after), _) => {
-                    let Some(owner) = group.number(&read.consumer).and_then(|it| group.consumer(it)) else { continue };
+                    let Some(owner) = group.consumers().named(&read.consumer) else { continue };
                     let own = owner.pending().range((Excluded(after), Unbounded));
                     ahead.add_ids(stream, own.take(count).copied(), Need::of(group), work_left);
                 }

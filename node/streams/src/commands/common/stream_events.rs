@@ -29,7 +29,7 @@ impl Command {
 
     fn observe_key(&self, key: &Key, state: &State) -> Observed {
         let has_consumer = self.consumer().is_some_and(|(group, consumer)| {
-            state.keyspace.find_group(key, group).is_ok_and(|(_, group)| group.number(consumer).is_some())
+            state.keyspace.find_group(key, group).is_ok_and(|(_, group)| group.consumers().number(consumer).is_some())
         });
         let length = state.keyspace.stream(key).map_or(0, |stream| stream.entries.counters().length);
         Observed { exists: state.value_type(key).is_some(), length, has_consumer }

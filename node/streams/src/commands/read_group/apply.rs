@@ -54,8 +54,8 @@ impl Apply for ReadGroup {
             let lacks_room = keyspace.lacks_room_for(QuotaPart::Deliveries, stream);
             let (entries, group) = keyspace.group_to_read(stream, &self.group)?;
             // Even if nothing is delivered.
-            let consumer = group.seen(&self.consumer, context.now_ms);
-            let is_paused = group.is_paused() && !crate::mutant!(PauseIgnored);
+            let consumer = group.consumers_mut().seen(&self.consumer, context.now_ms);
+            let is_paused = group.limits().is_paused() && !crate::mutant!(PauseIgnored);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
             match from {
                 // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
@@ -71,7 +71,7 @@ impl Apply for ReadGroup {
                 GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
             }
             suspects.note(delivery);
-            keyspace.tokens = group.next_token().max(keyspace.tokens);
+            keyspace.tokens = group.pending().next_token().max(keyspace.tokens);
             keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);

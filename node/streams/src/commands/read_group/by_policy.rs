@@ -27,9 +27,10 @@ impl Reader<'_> {
         if capacity == 0 {
             return self.claim_at_limit(read, unix_ms, is_alone, budget);
         }
-        let mut count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
+        let mut count = capacity.min(group.limits().rate_allowance(now_ms)).min(read.count() as u64) as usize;
         if count == 0 {
-            group.note_deliveries(0, 0 < group.backlog(entries), now_ms);
+            let has_more = 0 < group.backlog(entries);
+            group.limits_mut().note_deliveries(0, has_more, now_ms);
             return Ok(Delivery::default());
         }
 
@@ -39,7 +40,7 @@ impl Reader<'_> {
         scan.follow_policy(group)?;
         scan.rebuild_pages(group)?;
         // Only the delivery of the entries that wait can make room again, so the quota must not refuse it.
-        let passes_entries = !(lacks_room && group.has_ready_entries());
+        let passes_entries = !(lacks_room && group.queue().has_ready_entries());
         if passes_entries {
             scan.refill(group)?;
         }
@@ -56,7 +57,7 @@ impl Reader<'_> {
         // 4. Retries and waiting entries precede new ones. Only the probe of an open circuit breaker is a new entry if possible, because
         // those that have failed may be the cause.
         let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms, unix_ms);
-        let is_probe = group.is_circuit_open();
+        let is_probe = group.limits().is_circuit_open();
         let takes_new = passes_entries && !looks_ahead;
         let mut new = Vec::new();
         if is_probe && takes_new {
@@ -93,9 +94,9 @@ impl Reader<'_> {
         if group.claim_capacity() == 0 {
             return Ok(Delivery::default());
         }
-        let count = group.claim_capacity().min(group.rate_allowance(now_ms)).min(read.count() as u64);
+        let count = group.claim_capacity().min(group.limits().rate_allowance(now_ms)).min(read.count() as u64);
         if count == 0 {
-            group.note_deliveries(0, true, now_ms);
+            group.limits_mut().note_deliveries(0, true, now_ms);
             return Ok(Delivery::default());
         }
         let room = group.capacity_of(consumer);
@@ -116,7 +117,7 @@ impl Reader<'_> {
     fn give(self, selected: &[Pending], new: Vec<EntryId>, no_ack: bool) -> Delivery {
         let Reader { entries, group, consumer, now_ms, .. } = self;
         // Nothing else changes a pending entry from here on, so the tokens are consecutive.
-        let first_token = Some(group.next_token());
+        let first_token = Some(group.pending().next_token());
         let mut claimed = Vec::with_capacity(selected.len());
         for pending in selected {
             claimed.push(Redelivery { idle_ms: pending.idle_ms(now_ms), delivery_count: pending.delivery_count });
@@ -128,19 +129,20 @@ impl Reader<'_> {
         }
         let ids =
             if selected.is_empty() { new } else { selected.iter().map(|pending| pending.id).chain(new).collect() };
-        group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
+        let has_more = 0 < group.backlog(entries);
+        group.limits_mut().note_deliveries(ids.len() as u64, has_more, now_ms);
         if ids.is_empty() {
             return Delivery::default();
         }
         if no_ack {
             for &id in &ids {
                 // See `ReadGroup::acknowledge` for the others.
-                if group.copy_of(id).is_none() {
+                if group.queue().copy_of(id).is_none() {
                     group.remove_pending(id);
                 }
             }
         }
-        group.active(consumer, now_ms);
+        group.consumers_mut().active(consumer, now_ms);
         Delivery { ids, claimed, first_token, is_suspect: false }
     }
 }

@@ -20,7 +20,7 @@ impl Reader<'_> {
     ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
         let mut delivery = Delivery::default();
-        let Some(owner) = group.consumer(consumer) else { return Ok(delivery) };
+        let Some(owner) = group.consumers().get(consumer) else { return Ok(delivery) };
         let mut cursor = entries.cursor(blocks);
         let mut has_others = read.is_continuation && !read.wants_new_entries();
         let mut counted = Vec::new();
@@ -30,7 +30,7 @@ impl Reader<'_> {
             if delivery.ids.len() == read.count() || delivery.is_suspect {
                 break;
             }
-            let counts = group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
+            let counts = group.limits().counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
             if counts && group.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count)) {
                 if !budget.examine() {
                     break;

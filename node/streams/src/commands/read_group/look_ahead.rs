@@ -12,10 +12,10 @@ use crate::types::entry_id::EntryId;
 impl Scan<'_> {
     /// Passes entries up to the end of the stream, and selects none.
     pub(crate) fn look_ahead(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
-        self.pass_entries(group, Ranges::new(group.listed_up_to()), 0, budget)?;
+        self.pass_entries(group, Ranges::new(group.unread().listed_up_to()), 0, budget)?;
         // After a rewind, the entry at the earlier position may be gone.
-        let (position, entries_read) = group.lag_position();
-        if group.last_id() < position && self.entries.last_live() <= Some(group.last_id()) {
+        let (position, entries_read) = group.position().lag_position();
+        if group.position().last_id() < position && self.entries.last_live() <= Some(group.position().last_id()) {
             group.set_position(position, entries_read);
         }
         Ok(())
@@ -33,7 +33,7 @@ impl Scan<'_> {
             return Ok(Vec::new());
         }
         self.unix_ms = unix_ms;
-        self.pass_entries(group, Ranges::new(group.listed_up_to()), count, budget)
+        self.pass_entries(group, Ranges::new(group.unread().listed_up_to()), count, budget)
     }
 
     pub(crate) fn pass_entries(
@@ -46,14 +46,14 @@ impl Scan<'_> {
         let mut ids = Vec::new();
         let last_pending = group.pending().last().map(|pending| pending.id);
         let has_tenants = group.policy().and_then(Policy::turn_field).is_some();
-        let rewind_work = group.rewind_work();
-        let scanned = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
+        let rewind_work = group.position().rewind_work();
+        let scanned = group.scan_unread(self.entries, group.position().last_id(), self.blocks, |group, entry| {
             if group.is_stalled() {
                 return false;
             }
             let id = entry.id();
             // Both are false unless the group passes these entries for the second time.
-            let was_read = group.skips_after_rewind(id, entry.packed());
+            let was_read = group.position_mut().skips_after_rewind(id, entry.packed());
             let is_pending = Some(id) <= last_pending && group.stays_pending(id);
             self.work += rewind_work;
             let classified = group.classify(entry.packed());
@@ -61,10 +61,10 @@ impl Scan<'_> {
             if 0 < count
                 && !(was_read || is_pending)
                 && let Some((Class { key, place: None }, partition)) = classified
-                && key.is_none_or(|key| !group.has_key(key))
+                && key.is_none_or(|key| !group.queue().has_key(key))
                 && ranges.get(group, partition).is_none()
             {
-                if let Some(reason) = group.expiry_reason(id, entry.packed(), self.unix_ms) {
+                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.unix_ms) {
                     if !self.examine(entry) {
                         return false;
                     }
@@ -72,13 +72,13 @@ impl Scan<'_> {
                     group.expire(id, reason);
                 } else if budget.admit(entry.packed_len() as u64) {
                     if let Some(key) = key {
-                        group.take_key(id, key);
+                        group.queue_mut().take_key(id, key);
                     }
                     ids.push(id);
                 } else {
                     return false;
                 }
-                group.uncount_rewound(id, 1);
+                group.position_mut().uncount_rewound(id, 1);
                 self.move_past(group, id);
                 return ids.len() < count;
             }
@@ -87,7 +87,7 @@ impl Scan<'_> {
                 return false;
             }
             if !(was_read || is_pending) {
-                group.uncount_rewound(id, 1);
+                group.position_mut().uncount_rewound(id, 1);
             }
             match classified {
                 _ if was_read => {}

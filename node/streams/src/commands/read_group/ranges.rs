@@ -9,7 +9,7 @@ use crate::types::entry_id::EntryId;
 pub(crate) struct Ranges {
     /// Each with the ids for its pages.
     pub(crate) changed: BTreeMap<Partition, (DeferredRange, Vec<EntryId>)>,
-    /// See [`Group::listed_up_to`].
+    /// See [`Unread::listed_up_to`](crate::stream::group::unread::Unread::listed_up_to).
     listed_up_to: EntryId,
 }
 
@@ -21,7 +21,7 @@ impl Ranges {
     #[inline]
     pub(crate) fn get(&self, group: &Group, partition: Partition) -> Option<DeferredRange> {
         let changed = self.changed.get(&partition).map(|(range, _)| *range);
-        changed.or_else(|| group.deferred_range(partition)).filter(|it| it.after < it.last)
+        changed.or_else(|| group.unread().deferred_range(partition)).filter(|it| it.after < it.last)
     }
 
     pub(crate) fn set(&mut self, partition: Partition, range: DeferredRange) {
@@ -73,7 +73,7 @@ impl Ranges {
         let (others, empty): (Vec<_>, Vec<_>) = self.changed.into_iter().partition(|(_, (it, _))| it.after < it.last);
         for (partition, (range, ids)) in others.into_iter().chain(empty) {
             if !ids.is_empty() {
-                group.list_deferred(partition, &ids, self.listed_up_to);
+                group.deferred_ids_to_fill().extend(partition, &ids, self.listed_up_to);
             }
             group.set_deferred_range(partition, range);
         }

@@ -28,7 +28,7 @@ impl Scan<'_> {
         reclassify: fn(&mut Group, EntryRef<'_>),
     ) -> Result<(), BlockError> {
         let mut cursor = self.entries.cursor(self.blocks);
-        while !self.is_spent() && group.reclassify_after().is_some() {
+        while !self.is_spent() && group.limits().reclassify_after().is_some() {
             let next = group.to_reclassify().next();
             if let Some(id) = next.filter(|id| self.entries.offloaded_at(*id).is_none())
                 && let Some(entry) = cursor.get(id)?
@@ -38,22 +38,22 @@ impl Scan<'_> {
             }
             // Each entry may be in another block.
             self.work += HOLD_WORK;
-            group.set_reclassify_after(next);
+            group.limits_mut().set_reclassify_after(next);
         }
         Ok(())
     }
 
-    /// Finds the ids of the deferred entries again, and counts them, if the group [lacks some](Group::listed_up_to). It reads each entry
+    /// Finds the ids of the deferred entries again, and counts them, if the group lacks some. It reads each entry
     /// once, and leaves half of the work for the other steps, which deliver the entries that wait or are listed.
     pub(super) fn rebuild_pages(&mut self, group: &mut Group) -> Result<(), BlockError> {
-        let Some(start) = group.rebuild_after() else { return Ok(()) };
-        if group.listed_up_to() == EntryId::MIN {
+        let Some(start) = group.unread().rebuild_after() else { return Ok(()) };
+        if group.unread().listed_up_to() == EntryId::MIN {
             group.begin_rebuild(self.entries.counters().last_id);
         }
         let mut found = BTreeMap::new();
         let (mut reached, mut is_complete) = (start, true);
         let scanned = group.scan_unread(self.entries, start, self.blocks, |group, entry| {
-            if group.last_id() < entry.id() {
+            if group.position().last_id() < entry.id() {
                 return false;
             }
             is_complete = self.work < self.work_max / 2 && self.examine(entry);
@@ -61,7 +61,7 @@ impl Scan<'_> {
                 return false;
             }
             reached = entry.id();
-            self.work += group.rewind_work();
+            self.work += group.position().rewind_work();
             if let Some((partition, range)) = group.range_with(reached, entry.packed()) {
                 let (range, ids) = found.entry(partition).or_insert((range, Vec::new()));
                 ids.push(reached);
@@ -73,7 +73,7 @@ impl Scan<'_> {
         });
         match scanned {
             Err(BlockError::Offloaded(segment)) => {
-                is_complete = group.last_id() < segment.first;
+                is_complete = group.position().last_id() < segment.first;
                 if group.refill_after().is_some() {
                     self.missing.get_or_insert(segment);
                 }
@@ -81,13 +81,13 @@ impl Scan<'_> {
             scanned => scanned.map(drop)?,
         }
         for (partition, (range, ids)) in found {
-            group.list_deferred(partition, &ids, reached);
+            group.deferred_ids_to_fill().extend(partition, &ids, reached);
             group.set_deferred_range(partition, range);
         }
         if is_complete {
             group.change_ranges(|range| range.entries = range.recounted.take().unwrap_or(0));
         }
-        group.set_listed_up_to(if is_complete { EntryId::MAX } else { reached });
+        group.deferred_ids_to_fill().set_listed_up_to(if is_complete { EntryId::MAX } else { reached });
         self.is_rebuilding = !is_complete && start < reached;
         Ok(())
     }

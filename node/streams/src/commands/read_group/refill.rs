@@ -15,8 +15,8 @@ impl Scan<'_> {
     pub(super) fn refill(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let mut from = EntryId::MIN;
         while !self.is_spent()
-            && let Some((start, partition)) = group.unread().and_then(|unread| unread.to_refill(from).next())
-            && start < group.listed_up_to()
+            && let Some((start, partition)) = group.unread().first_to_refill(from)
+            && start < group.unread().listed_up_to()
         {
             self.work += 1;
             let refilled = self.refill_from_list(group, partition);
@@ -30,8 +30,8 @@ impl Scan<'_> {
 
     /// Takes entries out of the range of a partition until that is full. The range then begins directly before its next entry.
     pub(crate) fn refill_from_list(&mut self, group: &mut Group, owner: Partition) -> Result<(), BlockError> {
-        let Some(mut range) = group.deferred_range(owner) else { return Ok(()) };
-        let mut ranges = Ranges::new(group.listed_up_to());
+        let Some(mut range) = group.unread().deferred_range(owner) else { return Ok(()) };
+        let mut ranges = Ranges::new(group.unread().listed_up_to());
         let taken = self.take_listed(group, owner, &mut range, &mut ranges);
         ranges.set(owner, range);
         ranges.store(group);
@@ -50,7 +50,9 @@ impl Scan<'_> {
         range.after = range.after.max(trimmed.unwrap_or_default());
         let implied = group.class_of(owner);
         let (mut cursor, mut block_end) = (self.entries.cursor(self.blocks), EntryId::MIN);
-        while let ids @ [_, ..] = &group.next_deferred_ids(owner, range.after, self.blocks)?[..] {
+        while let Some(lists) = group.deferred_ids_mut()
+            && let ids @ [_, ..] = &lists.next_ids(owner, range.after, self.blocks)?[..]
+        {
             for &id in ids {
                 range.after = id.prev().unwrap_or_default();
                 if self.is_spent() || !group.has_room(owner) {
@@ -64,11 +66,11 @@ impl Scan<'_> {
                 };
                 range.after = id;
                 let Some((class, partition)) = classified else { continue };
-                if group.skips(id) {
+                if group.position().skips(id) {
                     continue;
                 }
                 // A redrive or a forced claim has been faster, or the group was moved back.
-                if group.stays_pending(id) || group.waiting(id).is_some() {
+                if group.stays_pending(id) || group.unread().waiting(id).is_some() {
                     if owner.is_whole_tenant() {
                         ranges.include(group, id, partition);
                     }
@@ -80,7 +82,7 @@ impl Scan<'_> {
                 }
             }
         }
-        range.after = range.after.max(group.listed_up_to()).min(range.last);
+        range.after = range.after.max(group.unread().listed_up_to()).min(range.last);
         Ok(())
     }
 

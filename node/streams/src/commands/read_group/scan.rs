@@ -71,10 +71,10 @@ impl<'a> Scan<'a> {
 
     pub(crate) fn add_waiting(&mut self, group: &mut Group, id: EntryId, class: Class, partition: Partition) {
         self.work += WAITING_WORK;
-        group.add_waiting(id, class, partition);
+        group.queue_mut().add_waiting(id, class, partition);
     }
 
     pub(crate) fn move_past(&self, group: &mut Group, id: EntryId) {
-        group.set_position(id, self.entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
+        group.set_position(id, group.position().entries_read_at(id, self.entries.counters()));
     }
 }

@@ -65,7 +65,7 @@ impl<'a> Selection<'a> {
         budget: &mut Budget,
     ) -> Result<(), BlockError> {
         if is_probe && let Some(id) = group.next_probe() {
-            let value = group.queue().and_then(|queue| Some(queue.stage(id)?.1.place?.value));
+            let value = group.queue().value_of(id);
             self.take_in_turn(group, id, value, budget)?;
         }
         // After another entry, it would never be alone.
@@ -92,7 +92,7 @@ impl<'a> Selection<'a> {
     fn take_ready(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
         let mut from = Unbounded;
         while self.has_room()
-            && let Some(&id) = group.queue().and_then(|queue| queue.index.ready.range((from, Unbounded)).next())
+            && let Some(id) = group.queue().first_ready_from(from)
             && self.take(group, id, budget)?
         {
             from = Excluded(id);
@@ -108,7 +108,7 @@ impl<'a> Selection<'a> {
             && self.take_in_turn(group, id, Some(value), budget)?
         {
             // With the extra turns of new values, a round has at most twice as many turns as values.
-            let round = 2 * group.queue().map_or(0, |queue| queue.index.turns.open_count());
+            let round = 2 * group.queue().index().turns.open_count();
             match before {
                 (taken, _) if taken < self.taken.len() => before = (self.taken.len(), self.skipped),
                 (_, skipped) if skipped + round < self.skipped => break,
@@ -131,7 +131,7 @@ impl<'a> Selection<'a> {
             return Ok(budget.examine());
         }
         let before = self.taken.len();
-        let waited = group.waiting(id).map(|it| Class { key: it.key, place: it.place });
+        let waited = group.unread().waiting(id).map(|it| Class { key: it.key, place: it.place });
         let may_continue = match waited {
             Some(_) => budget.examine() && self.take_waiting(group, id, budget)?,
             None => self.take(group, id, budget)?,
@@ -139,7 +139,7 @@ impl<'a> Selection<'a> {
         if before < self.taken.len() {
             let class = group.take_turn(id, waited, self.now_ms);
             // Entries with a lower priority must not overtake the deferred ones.
-            if class.is_some_and(|class| class.key.is_none() && group.has_only_deferred(class)) {
+            if class.is_some_and(|class| class.key.is_none() && group.unread().has_only_deferred(class)) {
                 self.count = self.taken.len();
             }
         }
@@ -189,18 +189,18 @@ impl<'a> Selection<'a> {
             return Ok(self.skipped < SKIPPED_OFFLOADED_MAX);
         }
         match self.cursor.get_outlined(id, || group.outlined_fields())? {
-            None => _ = group.forget_waiting(id),
+            None => _ = group.queue_mut().forget_waiting(id),
             // The reads have not applied a new filter to all waiting entries yet.
-            Some(entry) if group.reclassify_after().is_some() && group.filter_waiting(entry) => {}
+            Some(entry) if group.limits().reclassify_after().is_some() && group.filter_waiting(entry) => {}
             Some(entry)
-                if let Some(reason) = group.expiry_reason(id, entry.packed(), self.unix_ms)
+                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.unix_ms)
                     && !crate::mutant!(ExpiredEntryDelivered) =>
             {
                 budget.spend_work(HOLD_WORK + entry.packed_len() as u64 / SCAN_BYTES_PER_WORK);
                 self.expire(group, id, reason);
             }
             Some(entry) if budget.admit(entry.packed_len() as u64) => {
-                group.take_waiting(id);
+                group.queue_mut().take_waiting(id);
                 self.taken.push(Pending::undelivered(id));
             }
             Some(_) => return Ok(false),
@@ -210,14 +210,14 @@ impl<'a> Selection<'a> {
 
     /// Makes a dead letter of a waiting entry. Its tenant keeps the turn as long as it has others with that priority that wait.
     fn expire(&mut self, group: &mut Group, id: EntryId, reason: &str) {
-        let place = group.waiting(id).filter(|waiting| waiting.key.is_none()).and_then(|waiting| waiting.place);
+        let place = group.unread().waiting(id).filter(|it| it.key.is_none()).and_then(|it| it.place);
         group.expire(id, reason);
         self.has_expired = true;
         // Entries with a lower priority must not overtake the deferred ones, and other tenants must not wait for a whole backlog.
         if let Some(place) = place
-            && group.has_only_deferred(Class { key: None, place: Some(place) })
+            && group.unread().has_only_deferred(Class { key: None, place: Some(place) })
         {
-            group.end_turn(place.value);
+            group.limits_mut().end_turn(place.value);
             self.count = self.taken.len();
         }
     }
@@ -227,14 +227,14 @@ impl<'a> Selection<'a> {
         if !budget.examine() {
             return Ok(false);
         }
-        if group.waiting(id).is_some() {
+        if group.unread().waiting(id).is_some() {
             return self.take_waiting(group, id, budget);
         }
         let is_suspect = group.is_suspect_if_claimed(id) && !crate::mutant!(SuspectsDeliveredTogether);
         match group.packed_len(id, &mut self.cursor)? {
             None => {
                 group.discard_deleted(id, self.now_ms);
-                group.free_key(id);
+                group.queue_mut().free_key(id);
             }
             Some(_) if group.give_up_if_exhausted(id, self.now_ms) => {}
             Some(_) if is_suspect && !(self.is_alone && self.taken.is_empty()) => {

@@ -31,7 +31,7 @@ impl Suspects {
                 GroupReadFrom::New if has_suspect_next(group, read, now_ms) => suspects.next_in.push(position),
                 GroupReadFrom::New => {}
                 GroupReadFrom::PendingAfter(after) => {
-                    let consumer = group.number(&read.consumer).and_then(|number| group.consumer(number));
+                    let consumer = group.consumers().named(&read.consumer);
                     let next = consumer.and_then(|it| it.pending().range((Excluded(*after), Unbounded)).next());
                     suspects.is_allowed &= next.is_none();
                     if next.is_some_and(|id| group.is_suspect_if_repeated(*id)) {
@@ -57,9 +57,11 @@ impl Suspects {
 }
 
 fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
-    let Some(queue) = group.queue() else { return false };
-    let probe = if group.is_circuit_open() { group.next_probe() } else { None };
-    let ready = queue.index.ready.first().copied();
+    if group.policy().is_none() {
+        return false;
+    }
+    let probe = if group.limits().is_circuit_open() { group.next_probe() } else { None };
+    let ready = group.queue().index().ready.first().copied();
     let in_turn = group.next_in_turn().map(|(id, _)| id);
     let idle = read.claim_min_idle_ms.and_then(|min_idle_ms| group.idle_suspect(min_idle_ms, now_ms));
     probe.or(idle).or(ready).or(in_turn).is_some_and(|id| group.is_suspect_if_claimed(id))
@@ -67,7 +69,7 @@ fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
 
 /// Returns true if the consumer is at its limit, and would claim a suspect among its own entries first.
 fn has_own_idle_suspect(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
-    let (Some(min_idle_ms), Some(consumer)) = (read.claim_min_idle_ms, group.number(&read.consumer)) else {
+    let (Some(min_idle_ms), Some(consumer)) = (read.claim_min_idle_ms, group.consumers().number(&read.consumer)) else {
         return false;
     };
     if 0 < group.capacity_of(consumer) {

@@ -18,15 +18,15 @@ impl Reader<'_> {
             Some(min_idle_ms) => self.claim(min_idle_ms, read.count(), budget)?,
             None => (Vec::new(), Vec::new()),
         };
-        if self.group.unread().is_some() {
+        if !self.group.unread().is_empty() {
             ids.extend(self.deliver_unread(read.count() - ids.len(), read.no_ack, budget, obstacles)?);
         }
-        if self.group.unread().is_none() {
+        if self.group.unread().is_empty() {
             ids.extend(self.deliver_new(read.count() - ids.len(), read.no_ack, budget)?);
         }
         let gained = !ids.is_empty() && (!read.no_ack || !claimed.is_empty());
         if gained {
-            self.group.active(self.consumer, self.now_ms);
+            self.group.consumers_mut().active(self.consumer, self.now_ms);
         }
         Ok(Delivery { ids, claimed, ..Delivery::default() })
     }
@@ -77,7 +77,7 @@ impl Reader<'_> {
         scan.rebuild_pages(group)?;
         while ids.len() < count {
             scan.refill(group)?;
-            let Some(id) = group.unread().and_then(|unread| unread.waiting().keys().next().copied()) else { break };
+            let Some(id) = group.unread().all_waiting().keys().next().copied() else { break };
             if let Some(segment) = entries.offloaded_at(id) {
                 scan.missing = Some(segment);
                 break;
@@ -87,7 +87,7 @@ impl Reader<'_> {
                 None if budget.examine() => {}
                 _ => break,
             }
-            group.forget_waiting(id);
+            group.queue_mut().forget_waiting(id);
         }
         for &id in &ids {
             if no_ack { group.note_finished(id, id) } else { group.give(id, consumer, now_ms, 1) }
@@ -110,8 +110,8 @@ impl Reader<'_> {
             return Ok(ids);
         }
         let mut last_read = None;
-        let skipped = group.scan_unread(entries, group.last_id(), blocks, |group, entry| {
-            if group.skips_after_rewind(entry.id(), entry.packed()) {
+        let skipped = group.scan_unread(entries, group.position().last_id(), blocks, |group, entry| {
+            if group.position_mut().skips_after_rewind(entry.id(), entry.packed()) {
                 last_read = Some(entry.id());
                 return budget.examine();
             }
@@ -122,10 +122,10 @@ impl Reader<'_> {
             ids.len() < count
         })?;
         if let Some(&first) = ids.first() {
-            group.uncount_rewound(first, ids.len() as u64);
+            group.position_mut().uncount_rewound(first, ids.len() as u64);
         }
         for &id in &ids {
-            let read = entries.counters().entries_read_after(group.entries_read(), group.last_id(), id);
+            let read = group.position().entries_read_at(id, entries.counters());
             if Some(&id) != ids.last() || !crate::mutant!(DeliversTwice) {
                 group.set_position(id, read);
             }
@@ -139,7 +139,7 @@ impl Reader<'_> {
         }
         group.move_past_skipped(skipped.max(last_read));
         if ids.len() == count && crate::mutant!(PositionSkips) {
-            group.set_position(entries.counters().last_id, group.entries_read());
+            group.set_position(entries.counters().last_id, group.position().entries_read());
         }
         Ok(ids)
     }

@@ -34,7 +34,7 @@ impl StreamCopy {
         let counters = *stream.entries.counters();
         let (config, extensions) = (*stream.config(), stream.extended_settings().unwrap_or_default());
         let key_field = stream.entries.key_field().cloned();
-        let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumer_count() as u64).sum();
+        let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumers().count()).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
         Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
         let mut entries = Vec::new();

@@ -1,14 +1,16 @@
-//! Copies a group from one state to another in steps, for [`Import`](crate::Import).
+//! Copies a group: within a state, or to another one in steps for [`Import`](crate::Import).
 
 use minicbor::{Decode, Encode};
 
-use super::flow::state::Flow;
+use super::Group;
+use super::consumers::ConsumerRow;
+use super::head::GroupHead;
+use super::limits::PolicyRow;
+use super::note::{Note, Replay, Stage};
 use super::pending::Pending;
-use super::policy::Policy;
-use super::queue::{Note, PolicyRow, Stage};
-use super::unread::rewind_state::Rewinds;
+use super::policy::{Class, Policy};
+use super::position::rewind_state::Rewinds;
 use super::unread::{DeferredRange, Partition, Waiting};
-use super::{ConsumerRow, Group};
 use crate::encoding::tracked::RowValue;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
@@ -26,7 +28,6 @@ pub(crate) struct ExportedGroup {
     is_paused: bool,
     #[n(3)]
     next_token: u64,
-    /// It has no lease and no dead-letter stream, so that no timer removes pending entries before all have arrived.
     #[n(4)]
     policy: Option<PolicyRow>,
     #[n(5)]
@@ -54,7 +55,7 @@ impl Member {
     /// The approximate size of its names and fields.
     pub(crate) fn byte_len(&self) -> usize {
         match self {
-            Member::Consumer(row) => row.name.as_bytes().len(),
+            Member::Consumer(row) => row.name().as_bytes().len(),
             Member::Waiting(..) | Member::Deferred(..) => 0,
             Member::Pending(_, owner, note) => {
                 owner.as_ref().map_or(0, |name| name.as_bytes().len())
@@ -65,50 +66,70 @@ impl Member {
 }
 
 impl Group {
-    pub(crate) fn export(&self) -> ExportedGroup {
-        let policy = self.queue().and_then(|queue| queue.row()).cloned().map(|row| PolicyRow {
-            policy: Policy { lease_ms: None, dead_letter_stream: None, ..row.policy },
-            // The consumers get other numbers.
-            flow: row.flow.map(|flow| Flow { deleted_consumers: None, leases_last_until_ms: None, ..flow }),
-            ..row
-        });
-        ExportedGroup {
-            last_id: self.last_id(),
-            entries_read: self.entries_read(),
-            is_paused: self.is_paused(),
-            next_token: self.next_token(),
-            policy,
-            read_ranges: self.head.read_ranges.clone(),
-            deferred_by: self.head.deferred_by.clone(),
-            rewinds: self.head.rewinds.clone(),
+    /// A new group with the same position, consumers and pending entries, but without a policy. Its position is before the
+    /// entries that the rules of 0.4.0 have deferred, so that it loses none. The entries that this group replays are unread
+    /// in the copy.
+    pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
+        let last_id = if self.unread().is_empty() { self.unread_after() } else { self.position.last_id() };
+        let entries_read = if last_id == self.position.last_id() { self.position.entries_read() } else { None };
+        let head = GroupHead { incarnation, last_id, entries_read, trimmed_unread: None, ..self.position.to_head() };
+        let mut copy = Group::from_head(head.with_tokens_from(first_token));
+        copy.copy_unread_of(self);
+        self.consumers.rows().for_each(|(_, row)| copy.consumers.import(row));
+        for pending in self.pending.in_order().filter(|pending| !self.queue.replays(pending.id)) {
+            match self.consumers.owner_name(pending).and_then(|name| copy.consumers.number(name)) {
+                Some(owner) => copy.give(pending.id, owner, pending.delivered_ms, pending.delivery_count),
+                None => copy.release(pending.id, pending.delivery_count),
+            }
         }
+        copy
+    }
+
+    /// Gives a new group the unread entries of another, as if its policy had been removed.
+    fn copy_unread_of(&mut self, source: &Group) {
+        for id in source.queue.replayed_ids() {
+            if source.queue.note(id).and_then(|note| note.replay) == Some(Replay::Reached) {
+                self.queue.add_waiting(id, Class::default(), Partition::of(Class::default()));
+            }
+        }
+        let unread = source.unread();
+        for (&id, &waiting) in unread.all_waiting() {
+            self.make_waiting(id, Waiting { key: None, place: None, is_held: false, ..waiting });
+        }
+        unread.ranges().for_each(|(partition, range)| self.set_deferred_range(partition, range));
+        if self.has_deferred() {
+            self.queue.unread_mut().set_deferred_by(unread.deferred_by().or(source.policy()).cloned());
+        }
+    }
+
+    pub(crate) fn export(&self) -> ExportedGroup {
+        let GroupHead { last_id, entries_read, read_ranges, deferred_by, rewinds, .. } = self.head_row();
+        let (is_paused, next_token, policy) =
+            (self.limits.is_paused(), self.pending.next_token(), self.limits.export());
+        ExportedGroup { last_id, entries_read, is_paused, next_token, policy, read_ranges, deferred_by, rewinds }
     }
 
     /// The consumers, the unread entries, and the pending entries in the order of their deliveries.
     pub(crate) fn export_members(&self) -> impl Iterator<Item = Member> {
-        let consumers = self.consumers.values().map(|consumer| Member::Consumer(consumer.row.clone()));
-        let unread = self.unread().into_iter().flat_map(|unread| {
-            let waiting = unread.waiting().iter().map(|(id, waiting)| Member::Waiting(*id, *waiting));
-            waiting.chain(unread.ranges().map(|(partition, range)| Member::Deferred(partition, range)))
-        });
-        consumers.chain(unread).chain(self.pending.in_order().map(|pending| {
-            let note = self.queue().and_then(|queue| queue.note(pending.id));
-            Member::Pending(*pending, self.owner_name(pending).cloned(), note.cloned())
+        let consumers = self.consumers.rows().map(|(_, row)| Member::Consumer(row.clone()));
+        let waiting = self.unread().all_waiting().iter().map(|(id, waiting)| Member::Waiting(*id, *waiting));
+        let deferred = self.unread().ranges().map(|(partition, range)| Member::Deferred(partition, range));
+        consumers.chain(waiting).chain(deferred).chain(self.pending.in_order().map(|pending| {
+            Member::Pending(*pending, self.consumers.owner_name(pending).cloned(), self.queue.note(pending.id).cloned())
         }))
     }
 
-    pub(crate) fn import(incarnation: u64, exported: ExportedGroup) -> Group {
+    /// The group issues no delivery token below `first_token`.
+    pub(crate) fn import(incarnation: u64, exported: ExportedGroup, first_token: u64) -> Group {
         let ExportedGroup { last_id, entries_read, is_paused, next_token, policy, read_ranges, deferred_by, rewinds } =
             exported;
-        let mut group = Group::new(incarnation, last_id, entries_read).with_tokens_from(next_token);
-        group.head.read_ranges = read_ranges;
-        group.head.deferred_by = deferred_by;
-        group.head.rewinds = rewinds;
-        group.set_paused(is_paused);
-        if policy.is_some() {
-            let queue = group.queue.get_or_insert_default();
-            *queue.row_mut() = policy;
-            queue.update_tenant_limit();
+        let head =
+            GroupHead { incarnation, last_id, entries_read, read_ranges, deferred_by, rewinds, ..GroupHead::default() };
+        let mut group = Group::from_head(head.with_tokens_from(next_token.max(first_token)));
+        group.limits.set_paused(is_paused);
+        if let Some(row) = policy {
+            group.limits.import(row);
+            group.queue.set_tenant_limit(group.policy().and_then(|policy| policy.max_in_flight_per_tenant));
         }
         group
     }
@@ -116,14 +137,12 @@ impl Group {
     /// Adds the pending entries of an earlier state of this group, and takes `policy` if it has none. Its own deliveries keep their
     /// tokens.
     pub(crate) fn absorb(&mut self, earlier: &Group, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
-        self.set_paused(self.is_paused() || earlier.is_paused());
+        self.limits.set_paused(self.limits.is_paused() || earlier.limits.is_paused());
         if let Some(policy) = policy.filter(|_| self.policy().is_none()) {
             // The entries in flight were delivered without an order, and hold no other entry back.
             self.change_policy(Some(&Policy { ordering_key: None, ..policy.clone() }), now_ms)?;
             self.keep_partitions(policy);
-            if let Some(row) = self.queue_mut().and_then(|queue| queue.row_mut().as_mut()) {
-                row.policy = policy.clone();
-            }
+            self.limits.set_policy(Some(policy));
         }
         earlier.pending.iter_from(EntryId::MIN).for_each(|pending| self.copy_pending(earlier, pending));
         Ok(())
@@ -134,13 +153,13 @@ impl Group {
         if self.pending.get(pending.id).is_some() {
             return;
         }
-        self.forget_waiting(pending.id);
-        let owner = other.owner_name(pending).cloned();
+        self.queue.forget_waiting(pending.id);
+        let owner = other.consumers.owner_name(pending).cloned();
         let plain = || Note { stage: if owner.is_some() { Stage::Delivered } else { Stage::Ready }, ..Note::default() };
-        let mut note = other.queue().and_then(|queue| queue.note(pending.id)).cloned().unwrap_or_else(plain);
+        let mut note = other.queue.note(pending.id).cloned().unwrap_or_else(plain);
         note.replay = None;
         // Exactly one entry of each ordering key is not held.
-        match (note.key.is_some_and(|key| self.has_key(key)), note.stage) {
+        match (note.key.is_some_and(|key| self.queue.has_key(key)), note.stage) {
             (true, Stage::Delivered | Stage::Dead) => note.key = None,
             (true, _) => note.stage = Stage::Held,
             (false, Stage::Held) => note.stage = Stage::Ready,
@@ -151,24 +170,19 @@ impl Group {
 
     pub(crate) fn import_member(&mut self, member: Member) {
         match member {
-            Member::Consumer(ConsumerRow { name, seen_ms, active_ms, lost_before: _ }) => {
-                let (number, _) = self.create_consumer(&name, seen_ms);
-                if let Some(active_ms) = active_ms {
-                    self.active(number, active_ms);
-                }
-            }
-            Member::Waiting(id, waiting) => _ = self.queue.get_or_insert_default().set_waiting(id, Some(waiting)),
+            Member::Consumer(row) => self.consumers.import(&row),
+            Member::Waiting(id, waiting) => _ = self.queue.set_waiting(id, Some(waiting)),
             Member::Deferred(partition, range) => self.set_deferred_range(partition, range),
             Member::Pending(Pending { id, delivered_ms, delivery_count, .. }, owner, note) => {
                 match &owner {
                     Some(name) => {
-                        let (number, _) = self.create_consumer(name, delivered_ms);
+                        let (number, _) = self.consumers.create(name, delivered_ms);
                         self.give(id, number, delivered_ms, delivery_count);
                     }
                     None => self.release(id, delivery_count),
                 }
-                if let Some(queue) = self.queue_mut() {
-                    queue.set_note(id, note.filter(|note| owner.is_some() == (note.stage == Stage::Delivered)));
+                if self.policy().is_some() {
+                    self.queue.set_note(id, note.filter(|note| owner.is_some() == (note.stage == Stage::Delivered)));
                 }
             }
         }

@@ -12,6 +12,7 @@ use crate::encoding::freeze::Frozen;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::RowKey;
 use crate::encoding::row::RowKind;
+use crate::types::names::GroupName;
 
 const STREAM: u64 = 7;
 
@@ -49,8 +50,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// A group with full pages.
 fn filled() -> Group {
-    let mut group = Group::new(3, EntryId::MIN, None);
-    let consumer = names().first().map_or(0, |name| group.seen(name, 0));
+    let mut group = Group::new(3, EntryId::MIN, None, 0);
+    let consumer = names().first().map_or(0, |name| group.consumers.seen(name, 0));
     (0..300).for_each(|n| group.give(EntryId::new(n, 0), consumer, 4, 1));
     group
 }
@@ -60,13 +61,13 @@ fn apply(group: &mut Group, step: &Step, now_ms: u64) {
     let names = names();
     match step {
         Step::Give { n, consumer, delivered_ms, count } => {
-            let consumer = group.seen(&names[*consumer], now_ms);
-            group.active(consumer, now_ms);
+            let consumer = group.consumers.seen(&names[*consumer], now_ms);
+            group.consumers.active(consumer, now_ms);
             group.give(id(n), consumer, *delivered_ms, *count);
         }
         Step::Release { n, count } => group.release(id(n), *count),
         Step::Remove { n } => _ = group.remove_pending(id(n)),
-        Step::Seen { consumer } => _ = group.seen(&names[*consumer], now_ms),
+        Step::Seen { consumer } => _ = group.consumers.seen(&names[*consumer], now_ms),
         Step::DeleteConsumer { consumer } => _ = group.delete_consumer(&names[*consumer]),
         Step::Move { n } => group.set_position(id(n), Some(*n)),
     }
@@ -98,7 +99,7 @@ fn restore(rows: &[(RowKey, Bytes)]) -> Result<Group, DecodeError> {
     for (key, value) in rows {
         match (&mut restored, ConsumerKey::decode(key), PendingKey::decode(key)) {
             (None, None, None) => restored = Some(Group::restore(value)?),
-            (Some(group), Some(ConsumerKey { consumer, .. }), _) => group.restore_consumer(consumer, value)?,
+            (Some(group), Some(ConsumerKey { consumer, .. }), _) => group.consumers.restore(consumer, value)?,
             (Some(group), _, Some(PendingKey { from, .. })) => group.restore_page(from, value)?,
             other => panic!("{other:?}"),
         }
@@ -109,12 +110,9 @@ fn restore(rows: &[(RowKey, Bytes)]) -> Result<Group, DecodeError> {
 /// Everything that is derived from the rows.
 fn derived(group: &Group) -> impl PartialEq + std::fmt::Debug + use<> {
     let order: Vec<Pending> = group.pending.in_order().copied().collect();
-    let own: Vec<(u64, BTreeSet<EntryId>)> = group
-        .consumers
-        .iter()
-        .map(|(number, consumer)| (*number, consumer.pending.iter().copied().collect()))
-        .collect();
-    let numbers: Vec<_> = group.consumers().map(|(name, number)| (name.clone(), number)).collect();
+    let own: Vec<BTreeSet<EntryId>> =
+        group.consumers.iter_after(None).map(|it| it.pending().iter().copied().collect()).collect();
+    let numbers: Vec<_> = group.consumers.rows().map(|(number, row)| (row.name().clone(), number)).collect();
     (order, group.pending.len(), group.pending.released(), own, numbers)
 }
 
@@ -124,12 +122,12 @@ fn check_derived(group: &Group) {
     assert_eq!(group.pending.len(), all.len() as u64);
     assert_eq!(group.pending.released(), all.iter().filter(|pending| pending.consumer.is_none()).count() as u64);
     assert_eq!(group.pending.in_order().count(), all.len());
-    for (number, consumer) in &group.consumers {
-        assert_eq!(group.number(consumer.name()), Some(*number));
-        let own = all.iter().filter(|pending| pending.consumer == Some(*number)).map(|pending| pending.id);
-        assert!(consumer.pending.iter().copied().eq(own));
+    for (number, row) in group.consumers.rows() {
+        assert_eq!(group.consumers.number(row.name()), Some(number));
+        let own = all.iter().filter(|pending| pending.consumer == Some(number)).map(|pending| pending.id);
+        assert!(group.consumers.get(number).unwrap().pending().iter().copied().eq(own));
     }
-    assert_eq!(group.numbers.len(), group.consumers.len());
+    assert_eq!(group.consumers.count(), group.consumers.rows().count() as u64);
 }
 
 /// The order by its definition: a list in which each change finds its position from the end.
@@ -158,7 +156,7 @@ proptest! {
     /// last change.
     #[test]
     fn keeps_the_order(steps in steps()) {
-        let mut group = Group::new(3, EntryId::MIN, None);
+        let mut group = Group::new(3, EntryId::MIN, None, 0);
         let mut model = NaiveOrder::default();
         for (step, now_ms) in steps.iter().zip(0..) {
             match step {
@@ -166,7 +164,7 @@ proptest! {
                 Step::Release { n, .. } => model.put(EntryId::new(*n, 0), None),
                 Step::Remove { n } => model.remove(EntryId::new(*n, 0)),
                 Step::DeleteConsumer { consumer } => {
-                    let own = group.number(&names()[*consumer]).and_then(|number| group.consumer(number));
+                    let own = group.consumers.named(&names()[*consumer]);
                     own.into_iter().flat_map(|own| own.pending().iter()).for_each(|id| model.remove(*id));
                 }
                 Step::Seen { .. } | Step::Move { .. } => {}
@@ -233,21 +231,18 @@ proptest! {
 fn an_attempt_is_remembered_for_as_long_as_its_consumer_is_there() {
     let mut group = filled();
     let alice = names()[0].clone();
-    let attempted = |group: &Group| {
-        let consumer = group.number(&alice).and_then(|number| group.consumer(number));
-        consumer.map(Consumer::attempted_ms)
-    };
+    let attempted = |group: &Group| group.consumers.named(&alice).map(Consumer::attempted_ms);
     let rows = all_rows(&group);
-    [5, 7, 6].iter().for_each(|at_ms| group.consumer(0).unwrap().note_attempt(*at_ms));
+    [5, 7, 6].iter().for_each(|at_ms| group.consumers.get(0).unwrap().note_attempt(*at_ms));
     assert_eq!((attempted(&group), all_rows(&group)), (Some(7), rows), "it stands in no row");
     let saved = group.clone();
     group.delete_consumer(&alice);
-    group.seen(&alice, 9);
+    group.consumers.seen(&alice, 9);
     assert_eq!(attempted(&group), Some(0), "it is another");
     group = saved;
     assert_eq!(attempted(&group), Some(7));
     group.delete_consumer(&alice);
-    group.create_consumer(&alice, 9);
+    group.consumers.create(&alice, 9);
     assert_eq!(attempted(&group), Some(0));
 }
 

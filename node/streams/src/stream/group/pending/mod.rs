@@ -3,12 +3,7 @@
 //! Only the list by id is stored. Each pending entry contains the number of its last change, so that the exact order
 //! can be rebuilt from the rows.
 
-mod deleted_consumers;
-mod leases;
 mod pages;
-mod replay;
-pub(crate) mod retries;
-mod suspects;
 
 use minicbor::{Decode, Encode};
 
@@ -16,6 +11,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
 use crate::types::cow_map::CowMap;
 use crate::types::entry_id::EntryId;
+use crate::types::id_ranges::IdRanges;
 use pages::Pages;
 pub(crate) use pages::PendingKey;
 
@@ -82,9 +78,25 @@ pub(crate) struct PendingList {
     order: CowMap<Rank, EntryId>,
     /// Number of released entries.
     released: u64,
+    /// Greater than every [`Pending::put_number`] that the group has had.
+    next_token: u64,
 }
 
 impl PendingList {
+    pub(super) fn new(next_token: u64) -> PendingList {
+        PendingList { next_token, ..PendingList::default() }
+    }
+
+    /// The token of the next delivery. It is the number of the change that makes the entry pending.
+    pub(crate) fn next_token(&self) -> u64 {
+        self.next_token
+    }
+
+    /// The number of entries that consumers have.
+    pub(crate) fn in_flight(&self) -> u64 {
+        self.len() - self.released
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.order.len() as u64
     }
@@ -99,7 +111,8 @@ impl PendingList {
 
     /// Returns the previous pending entry with this id.
     #[inline(always)]
-    pub(crate) fn put(&mut self, pending: Pending) -> Option<Pending> {
+    pub(super) fn put(&mut self, pending: Pending) -> Option<Pending> {
+        self.next_token = self.next_token.max(pending.put_number.saturating_add(1));
         let old = self.pages.put(pending);
         if let Some(old) = &old {
             self.leave_order(old);
@@ -109,7 +122,7 @@ impl PendingList {
         old
     }
 
-    pub(crate) fn remove(&mut self, id: EntryId) -> Option<Pending> {
+    pub(super) fn remove(&mut self, id: EntryId) -> Option<Pending> {
         let pending = self.pages.remove(id)?;
         self.leave_order(&pending);
         Some(pending)
@@ -118,6 +131,15 @@ impl PendingList {
     /// In ascending order of ids, starting at `start`.
     pub(crate) fn iter_from(&self, start: EntryId) -> impl Iterator<Item = &Pending> {
         self.pages.iter_from(start)
+    }
+
+    /// The ids of the pending entries in these ranges.
+    pub(crate) fn ids_in(&self, ranges: &IdRanges) -> Vec<EntryId> {
+        let of_range = |(after, last)| {
+            let ids = self.iter_from(after).map(|pending| pending.id);
+            ids.filter(move |id| after < *id).take_while(move |id| *id <= last)
+        };
+        ranges.iter().flat_map(of_range).collect()
     }
 
     /// The pending entry with the greatest id.
@@ -137,6 +159,11 @@ impl PendingList {
         self.order.range(from..).filter_map(|(_, id)| self.pages.get(*id))
     }
 
+    /// The entry whose last delivery is the earliest, among those that consumers have.
+    pub(super) fn first_in_flight(&self) -> Option<&Pending> {
+        self.in_order_from(Some(0)).next()
+    }
+
     /// False if another entry has the same position.
     fn enter_order(&mut self, pending: &Pending) -> bool {
         self.released += u64::from(pending.consumer.is_none());
@@ -154,28 +181,32 @@ impl PendingList {
 /// Rows: one per page of the list by id.
 impl PendingList {
     /// Takes the pages that changed since the last freeze. `group` is the group's incarnation.
-    pub(crate) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
         self.pages.freeze(group, frozen);
     }
 
-    pub(crate) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+    pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
         self.pages.all_rows(group, frozen);
     }
 
     /// The approximate size of the rows that the next freeze takes.
-    pub(crate) fn dirty_bytes(&self) -> u64 {
+    pub(super) fn dirty_bytes(&self) -> u64 {
         self.pages.dirty_bytes()
     }
 
     /// Adds a page from its row and returns its entries. Pages must be added in order.
-    pub(crate) fn restore_page(&mut self, from: EntryId, row: &[u8]) -> Result<Vec<Pending>, DecodeError> {
+    pub(super) fn restore_page(&mut self, from: EntryId, row: &[u8]) -> Result<Vec<Pending>, DecodeError> {
         let page = self.pages.restore_page(from, row)?.to_vec();
         for pending in &page {
             let is_whole = pending.consumer.is_some() || pending.delivered_ms == 0;
             if !self.enter_order(pending) || !is_whole {
-                return Err(DecodeError::Malformed {
-                    problem: format!("pending entry {} contradicts the others", pending.id),
-                });
+                return Err(DecodeError::malformed(format!("pending entry {} contradicts the others", pending.id)));
+            }
+            if self.next_token <= pending.put_number {
+                return Err(DecodeError::malformed(format!(
+                    "{} is pending with a number that was never given",
+                    pending.id
+                )));
             }
         }
         Ok(page)

@@ -3,9 +3,7 @@
 //! No timer watches them. A read checks an entry when it would deliver it, and makes a dead letter of it instead.
 
 use super::Policy;
-use crate::limits::WAITING_DEAD_LETTERS_MAX;
-use crate::stream::group::Group;
-use crate::stream::group::pending::retries::{EXPIRED, INVALID_DEADLINE, Retry};
+use crate::stream::group::note::{EXPIRED, INVALID_DEADLINE};
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 
@@ -21,7 +19,7 @@ impl Policy {
     }
 
     /// Why an entry with these packed fields must not get its first delivery at this time in milliseconds since the Unix epoch.
-    fn expiry_reason(&self, id: EntryId, packed: &[u8], unix_ms: u64) -> Option<&'static str> {
+    pub(crate) fn expiry_reason(&self, id: EntryId, packed: &[u8], unix_ms: u64) -> Option<&'static str> {
         if self.max_wait_ms.is_some_and(|wait_ms| id.ms.saturating_add(wait_ms) < unix_ms) {
             return Some(EXPIRED);
         }
@@ -33,30 +31,5 @@ impl Policy {
             // It may have passed, so the entry must not be delivered.
             None => Some(INVALID_DEADLINE),
         }
-    }
-}
-
-impl Group {
-    /// See [`Policy::expiry_reason`].
-    #[inline]
-    pub(crate) fn expiry_reason(&self, id: EntryId, packed: &[u8], unix_ms: u64) -> Option<&'static str> {
-        self.policy().filter(|policy| policy.has_expiry())?.expiry_reason(id, packed, unix_ms)
-    }
-
-    /// Makes a dead letter of a new or waiting entry. Its ordering key is free at once. That is no failed delivery, so neither the
-    /// circuit breaker nor a rate limit counts it.
-    pub(crate) fn expire(&mut self, id: EntryId, reason: &str) {
-        self.forget_waiting(id);
-        // Only a backoff depends on the time.
-        self.fail(id, 0, reason, Retry::Never, 0);
-        if let Some(queue) = self.queue_mut() {
-            queue.count(|counters| counters.expired.get_or_insert(0));
-        }
-    }
-
-    /// Returns true if reads must wait for the dead-letter stream, because they could turn a whole backlog into pending entries.
-    pub(crate) fn has_too_many_dead_letters(&self) -> bool {
-        self.queue().is_some_and(|queue| WAITING_DEAD_LETTERS_MAX <= queue.index.dead.len() as u64)
-            && self.policy().is_some_and(Policy::has_expiry)
     }
 }

@@ -1,6 +1,5 @@
 //! The policy of a consumer group: how the server retries, limits and orders its deliveries.
 
-mod change;
 mod expiry;
 pub(crate) mod filter;
 pub(crate) mod rate;
@@ -10,7 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use self::filter::FieldCondition;
 use self::rate::RateLimit;
-use super::flow::turns::Place;
+use super::turns::Place;
 use crate::limits::{DELIVERY_COUNT_MAX, LOOKAHEAD_MAX, NAME_BYTES_MAX, POLICY_MS_MAX, RATE_ENTRIES_MAX};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;

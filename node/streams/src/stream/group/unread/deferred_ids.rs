@@ -58,7 +58,8 @@ pub(crate) struct DeferredIdsHead {
 #[derive(Debug, Clone)]
 pub(crate) struct DeferredIds {
     /// The lists have all deferred entries up to this id, and no later ones.
-    pub(crate) listed_up_to: EntryId,
+    listed_up_to: EntryId,
+    dirty_head: bool,
     /// By their first ids.
     pages: TrackedMap<(Partition, EntryId), IdPage>,
     pub(crate) stored: Entries,
@@ -75,7 +76,22 @@ impl DeferredIds {
     /// `group` is the group's incarnation.
     pub(crate) fn new(group: u64) -> DeferredIds {
         let (pages, numbers) = Default::default();
-        DeferredIds { listed_up_to: EntryId::MIN, pages, stored: Entries::new(group), numbers, group }
+        DeferredIds {
+            listed_up_to: EntryId::MIN,
+            dirty_head: false,
+            pages,
+            stored: Entries::new(group),
+            numbers,
+            group,
+        }
+    }
+
+    pub(super) fn listed_up_to(&self) -> EntryId {
+        self.listed_up_to
+    }
+
+    pub(crate) fn set_listed_up_to(&mut self, id: EntryId) {
+        self.dirty_head |= std::mem::replace(&mut self.listed_up_to, id) != id;
     }
 
     fn pages_of(&self, partition: Partition) -> impl DoubleEndedIterator<Item = (EntryId, &IdPage)> {
@@ -83,8 +99,9 @@ impl DeferredIds {
         pages.map(|((_, first), page)| (*first, page))
     }
 
-    /// Adds ascending ids to the end of a list.
-    pub(crate) fn extend(&mut self, partition: Partition, ids: &[EntryId]) {
+    /// Adds ascending ids to the end of a list. With them, the lists are complete up to `listed_up_to`.
+    pub(crate) fn extend(&mut self, partition: Partition, ids: &[EntryId], listed_up_to: EntryId) {
+        self.set_listed_up_to(listed_up_to);
         let tail = self.pages_of(partition).next_back();
         let mut last = tail.map_or(EntryId::MIN, |(_, page)| page.last);
         let mut open = tail.filter(|(_, page)| page.number.is_none()).map(|(first, page)| (first, page.ids.to_vec()));
@@ -170,12 +187,17 @@ impl DeferredIds {
         })
     }
 
-    /// Empties all lists.
+    /// Empties all lists. Must be called if the ranges may have got other entries than those in the lists.
     pub(crate) fn clear(&mut self) {
         self.listed_up_to = EntryId::MIN;
+        self.dirty_head = true;
         while let Some((&(partition, _), _)) = self.pages.items().first_key_value() {
             self.remove_up_to(partition, EntryId::MAX);
         }
+    }
+
+    pub(super) fn take_dirty_head(&mut self) -> bool {
+        std::mem::take(&mut self.dirty_head) | self.stored.take_dirty_head()
     }
 
     pub(crate) fn head(&self) -> DeferredIdsHead {

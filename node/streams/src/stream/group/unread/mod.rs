@@ -6,17 +6,14 @@
 //! keeps a segment on the nodes.
 
 pub(crate) mod deferred_ids;
-mod lists;
-mod moves;
-mod read_ranges;
-mod rewind;
-pub(crate) mod rewind_state;
-mod rows_of_0_4;
 
 use minicbor::{Decode, Encode};
 
-use super::flow::turns::Place;
-use super::policy::Class;
+use self::deferred_ids::{DeferredIds, DeferredIdsHead};
+use super::index::Index;
+use super::note::Stage;
+use super::policy::{Class, Policy};
+use super::turns::Place;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
@@ -82,6 +79,17 @@ pub(crate) struct Waiting {
     pub(crate) is_held: bool,
 }
 
+impl Waiting {
+    pub(super) fn stage(self) -> (Stage, Class) {
+        (if self.is_held { Stage::Held } else { Stage::Ready }, Class { key: self.key, place: self.place })
+    }
+
+    fn update_index(self, id: EntryId, index: &mut Index, is_added: bool) {
+        let (stage, class) = self.stage();
+        index.update_stage(id, stage, class, is_added);
+    }
+}
+
 /// All entries of a partition in this range are deferred. The range of a tenant follows those of its partitions.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) struct DeferredRange {
@@ -137,11 +145,16 @@ struct Count {
     refill_at: u64,
 }
 
-/// Only the first two fields are stored.
-#[derive(Debug, Clone, Default)]
+/// The unread entries outlast the removal of the policy. Only the first four fields are stored.
+#[derive(Debug, Clone)]
 pub(crate) struct Unread {
     waiting: TrackedMap<EntryId, Waiting>,
     deferred: TrackedMap<Partition, DeferredRange>,
+    /// The policy that has divided the deferred entries, if the present one has other fields. It is dropped with the last range.
+    deferred_by: Option<Box<Policy>>,
+    /// Exists once the group has deferred an entry from the rules of 0.6.0 on.
+    ids: Option<Box<DeferredIds>>,
+    dirty_head: bool,
     counts: CowMap<Partition, Count>,
     /// The number of tenants with waiting entries.
     tenants: u64,
@@ -153,12 +166,37 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
+    pub(super) const EMPTY: Unread = Unread {
+        waiting: TrackedMap::new(),
+        deferred: TrackedMap::new(),
+        deferred_by: None,
+        ids: None,
+        dirty_head: false,
+        counts: CowMap::new(),
+        tenants: 0,
+        deferred_entries: 0,
+        by_start: CowSet::new(),
+        to_refill: CowSet::new(),
+    };
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting().is_empty() && self.deferred().is_empty()
+        self.all_waiting().is_empty() && self.deferred().is_empty()
     }
 
-    pub(crate) fn waiting(&self) -> &CowMap<EntryId, Waiting> {
+    pub(crate) fn all_waiting(&self) -> &CowMap<EntryId, Waiting> {
         self.waiting.items()
+    }
+
+    pub(crate) fn waiting(&self, id: EntryId) -> Option<Waiting> {
+        if self.all_waiting().is_empty() { None } else { self.all_waiting().get(&id).copied() }
+    }
+
+    pub(crate) fn waiting_count(&self) -> u64 {
+        self.all_waiting().len() as u64
+    }
+
+    pub(crate) fn deferred_range(&self, partition: Partition) -> Option<DeferredRange> {
+        if self.deferred().is_empty() { None } else { self.deferred().get(&partition).copied() }
     }
 
     pub(crate) fn deferred(&self) -> &CowMap<Partition, DeferredRange> {
@@ -169,20 +207,73 @@ impl Unread {
         self.deferred_entries
     }
 
+    /// Returns true if the deferred entries were divided by other fields than the policy now has. New entries then wait for them.
+    pub(crate) fn has_earlier_partitions(&self) -> bool {
+        self.deferred_by.is_some()
+    }
+
+    pub(super) fn deferred_by(&self) -> Option<&Policy> {
+        self.deferred_by.as_deref()
+    }
+
+    pub(super) fn set_deferred_by(&mut self, policy: Option<Policy>) {
+        self.deferred_by = policy.map(Box::new);
+        self.dirty_head = true;
+    }
+
+    /// The pages of ids have all deferred entries up to this id. That is [`EntryId::MAX`], unless the group was copied or imported, has a
+    /// new filter, or has deferred entries before 0.6.0. Its reads then rebuild the pages.
+    pub(crate) fn listed_up_to(&self) -> EntryId {
+        match &self.ids {
+            _ if self.deferred().is_empty() => EntryId::MAX,
+            Some(ids) => ids.listed_up_to(),
+            None => EntryId::MIN,
+        }
+    }
+
+    /// Returns true if the group has begun to list its deferred entries.
+    pub(crate) fn lists_deferred(&self) -> bool {
+        self.ids.as_ref().is_some_and(|ids| ids.listed_up_to() != EntryId::MIN)
+    }
+
+    /// The id after which the next read continues to rebuild the pages; `None` if they are complete.
+    pub(crate) fn rebuild_after(&self) -> Option<EntryId> {
+        let listed_up_to = Some(self.listed_up_to()).filter(|id| *id != EntryId::MAX)?;
+        let (_, first) = self.ranges().next()?;
+        Some(listed_up_to.max(first.after))
+    }
+
+    pub(super) fn ids(&self) -> Option<&DeferredIds> {
+        self.ids.as_deref()
+    }
+
+    pub(super) fn ids_mut(&mut self) -> Option<&mut DeferredIds> {
+        self.ids.as_deref_mut()
+    }
+
+    /// Creates the lists of ids if they do not exist. `group` is the group's incarnation.
+    pub(super) fn ids_to_fill(&mut self, group: u64) -> &mut DeferredIds {
+        self.ids.get_or_insert_with(|| Box::new(DeferredIds::new(group)))
+    }
+
     /// The waiting entries of a partition, or the partitions of a tenant that have any.
     pub(crate) fn count(&self, partition: Partition) -> u64 {
         self.counts.get(&partition).map_or(0, |count| count.items)
     }
 
-    /// Returns true if a partition has deferred entries, and none that wait.
-    pub(crate) fn has_only_deferred(&self, partition: Partition) -> bool {
-        !self.to_refill.is_empty() && self.count(partition) == 0 && self.deferred().contains_key(&partition)
+    /// Returns true if the partition of this class has deferred entries, and none that wait.
+    pub(crate) fn has_only_deferred(&self, class: Class) -> bool {
+        if self.to_refill.is_empty() {
+            return false;
+        }
+        let partition = Partition::of(class);
+        self.count(partition) == 0 && self.deferred().contains_key(&partition)
     }
 
     /// The limit of [`Unread::count`]. It never grows when entries are added, so a scan that has passed over an entry of a
     /// partition takes no later one.
     pub(super) fn count_max(&self, partition: Partition, lookahead: u64) -> u64 {
-        let shared = if (self.waiting().len() as u64) < WAITING_ENTRIES_HIGH { SHARED_WAITING } else { 0 };
+        let shared = if self.waiting_count() < WAITING_ENTRIES_HIGH { SHARED_WAITING } else { 0 };
         if partition.is_whole_tenant() {
             return (shared / self.tenants.max(1)).clamp(*TENANT_PARTITIONS.start(), *TENANT_PARTITIONS.end());
         }
@@ -200,25 +291,31 @@ impl Unread {
         self.to_refill.range((from, Partition::MIN)..).copied()
     }
 
+    pub(crate) fn first_to_refill(&self, from: EntryId) -> Option<(EntryId, Partition)> {
+        self.to_refill.ceiling(&(from, Partition::MIN)).copied()
+    }
+
     /// No entry up to this id is unread.
     pub(super) fn after(&self) -> EntryId {
-        let waiting = self.waiting().first_key_value().and_then(|(id, _)| id.prev());
+        let waiting = self.all_waiting().first_key_value().and_then(|(id, _)| id.prev());
         waiting.into_iter().chain(self.by_start.first().map(|(after, _)| *after)).min().unwrap_or(EntryId::MAX)
     }
 
     /// Returns false if no entry from `first` to `last` is unread.
     pub(crate) fn overlaps(&self, first: EntryId, last: EntryId) -> bool {
-        self.waiting().range(first..=last).next().is_some()
+        self.all_waiting().range(first..=last).next().is_some()
             || self.ranges().take_while(|(_, range)| range.after < last).any(|(_, range)| first <= range.last)
     }
 
     /// Returns the previous value.
-    pub(super) fn set_waiting(&mut self, id: EntryId, waiting: Option<Waiting>) -> Option<Waiting> {
+    pub(super) fn set_waiting(&mut self, id: EntryId, waiting: Option<Waiting>, index: &mut Index) -> Option<Waiting> {
         let old = self.waiting.set(id, waiting);
         if old.map(|it| it.partition) != waiting.map(|it| it.partition) {
             old.into_iter().for_each(|it| self.change_count(it.partition, false));
             waiting.into_iter().for_each(|it| self.change_count(it.partition, true));
         }
+        old.into_iter().for_each(|old| old.update_index(id, index, false));
+        waiting.into_iter().for_each(|new| new.update_index(id, index, true));
         old
     }
 
@@ -256,7 +353,14 @@ impl Unread {
             self.by_start.remove(&(old.after, partition));
             self.to_refill.remove(&(old.after, partition));
         }
-        range.into_iter().for_each(|range| self.index_range(partition, range));
+        match (range, &mut self.ids) {
+            (Some(range), _) => self.index_range(partition, range),
+            (None, Some(ids)) => ids.remove_up_to(partition, EntryId::MAX),
+            (None, None) => {}
+        }
+        if self.deferred().is_empty() && self.has_earlier_partitions() {
+            self.set_deferred_by(None);
+        }
     }
 
     fn index_range(&mut self, partition: Partition, range: DeferredRange) {
@@ -270,12 +374,17 @@ impl Unread {
         }
     }
 
-    /// The approximate size of the rows that the next freeze takes.
-    pub(super) fn dirty_bytes(&self) -> u64 {
-        self.waiting.dirty_bytes() + self.deferred.dirty_bytes()
+    /// Returns true if the head row of the group must be written again.
+    pub(super) fn take_dirty_head(&mut self) -> bool {
+        std::mem::take(&mut self.dirty_head) | self.ids_mut().is_some_and(DeferredIds::take_dirty_head)
     }
 
-    /// Takes the changes since the last freeze. `group` is the group's incarnation.
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        self.waiting.dirty_bytes() + self.deferred.dirty_bytes() + self.ids().map_or(0, DeferredIds::dirty_bytes)
+    }
+
+    /// Takes the changes since the last freeze, except those of the lists of ids. `group` is the group's incarnation.
     pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
         self.waiting.freeze(|id, waiting| frozen.set(WaitingKey { group, id }, waiting));
         self.deferred
@@ -283,13 +392,19 @@ impl Unread {
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
-        self.waiting().iter().for_each(|(&id, &waiting)| frozen.put(WaitingKey { group, id }, waiting));
+        self.all_waiting().iter().for_each(|(&id, &waiting)| frozen.put(WaitingKey { group, id }, waiting));
         for (&Partition { tenant, part }, &range) in self.deferred() {
             frozen.put(DeferredKey { group, tenant, part }, range);
         }
     }
 
-    pub(super) fn restore_waiting(&mut self, id: EntryId, waiting: Waiting) {
+    pub(super) fn restore_head(&mut self, group: u64, by: Option<Box<Policy>>, ids: Option<Box<DeferredIdsHead>>) {
+        self.deferred_by = by;
+        self.ids = ids.map(|head| Box::new(DeferredIds::restore(group, *head)));
+    }
+
+    pub(super) fn restore_waiting(&mut self, id: EntryId, waiting: Waiting, index: &mut Index) {
+        waiting.update_index(id, index, true);
         self.waiting.restore(id, waiting);
         self.change_count(waiting.partition, true);
     }

@@ -5,11 +5,11 @@
 
 use minicbor::{Decode, Encode};
 
+use super::policy::rate::{Bucket, RateLimit};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::TrackedMap;
 use crate::limits::RATE_VALUES_MAX;
-use crate::stream::group::policy::rate::{Bucket, RateLimit};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 use crate::types::pair_order::order_by_pair;
@@ -34,7 +34,7 @@ pub(crate) struct Place {
 
 order_by_pair!(Place, value, rank);
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Turns {
     ready: CowSet<(Place, EntryId)>,
     /// The values that have ready entries, and that no limit stops.
@@ -50,6 +50,16 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
+    pub(super) const EMPTY: Turns = Turns {
+        ready: CowSet::new(),
+        open: CowSet::new(),
+        in_flight_max: None,
+        in_flight: CowMap::new(),
+        buckets: TrackedMap::new(),
+        by_time: CowSet::new(),
+        blocked: CowSet::new(),
+    };
+
     /// The number of ready entries.
     pub(crate) fn len(&self) -> u64 {
         self.ready.len() as u64
@@ -66,7 +76,7 @@ impl Turns {
     }
 
     /// Adds a ready entry, or removes it.
-    pub(crate) fn update(&mut self, id: EntryId, place: Place, is_added: bool) {
+    pub(super) fn update(&mut self, id: EntryId, place: Place, is_added: bool) {
         if is_added {
             self.ready.insert((place, id));
         } else {
@@ -111,7 +121,7 @@ impl Turns {
             as u64
     }
 
-    pub(crate) fn count_in_flight(&mut self, value: u64, is_added: bool) {
+    pub(super) fn count_in_flight(&mut self, value: u64, is_added: bool) {
         if self.in_flight_max.is_none() {
             return;
         }
@@ -125,7 +135,7 @@ impl Turns {
     }
 
     /// `in_flight` has the value of each entry in flight.
-    pub(crate) fn set_in_flight_max(&mut self, max: Option<u64>, in_flight: impl Iterator<Item = u64>) {
+    pub(super) fn set_in_flight_max(&mut self, max: Option<u64>, in_flight: impl Iterator<Item = u64>) {
         if std::mem::replace(&mut self.in_flight_max, max) == max {
             return;
         }
@@ -188,7 +198,7 @@ impl Turns {
 
     /// Counts deliveries of a value, and blocks it if its other entries must wait. Unused buckets are removed here and not by a
     /// timer, so that an idle group writes nothing.
-    pub(crate) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
+    pub(super) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
         let mut bucket = limit.spend(self.bucket(value), deliveries, true, now_ms);
         bucket.is_blocked = bucket.is_blocked && self.first_of(value).is_some();
         self.set_bucket(value, Some(bucket));
@@ -208,19 +218,19 @@ impl Turns {
     }
 
     /// Unblocks the first value if its time has come, and returns true then.
-    pub(crate) fn unblock_first(&mut self, now_ms: u64) -> bool {
+    pub(super) fn unblock_first(&mut self, now_ms: u64) -> bool {
         let Some(&(_, value)) = self.blocked.first().filter(|(until_ms, _)| *until_ms <= now_ms) else { return false };
         self.set_bucket(value, Some(Bucket { is_blocked: false, ..self.bucket(value) }));
         true
     }
 
-    pub(crate) fn change_buckets(&mut self, change: impl Fn(Bucket) -> Bucket) {
+    pub(super) fn change_buckets(&mut self, change: impl Fn(Bucket) -> Bucket) {
         for (&value, &bucket) in &self.buckets.items().clone() {
             self.set_bucket(value, Some(change(bucket)));
         }
     }
 
-    pub(crate) fn clear_buckets(&mut self) {
+    pub(super) fn clear_buckets(&mut self) {
         while let Some(&(_, value)) = self.by_time.first() {
             self.set_bucket(value, None);
         }
@@ -232,7 +242,7 @@ impl Turns {
     }
 
     /// Takes the changes since the last freeze. `group` is the group's incarnation.
-    pub(crate) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
         self.buckets.freeze(|value, bucket| frozen.set(BucketKey { group, value }, bucket));
     }
 
@@ -242,7 +252,7 @@ impl Turns {
         }
     }
 
-    pub(crate) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
+    pub(super) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
         self.buckets.restore(value, bucket);
         self.index_bucket(value, None, Some(bucket));
     }

@@ -1,12 +1,12 @@
-//! What a group stores when it [rewinds](super::rewind).
+//! What a group stores when it [rewinds](super::rewinds).
 
 use std::sync::Arc;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::Partition;
 use crate::encoding::codec;
 use crate::stream::group::policy::Policy;
+use crate::stream::group::unread::Partition;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 
