@@ -108,7 +108,7 @@ impl Apply for Offload {
         let mut stream = keyspace.find_stream_mut(&key)?;
         self.apply_to(&mut stream, context.now_ms).ok_or(Refusal::Outdated)?;
         if let Offload::LookAhead(_, name) = self {
-            stream.prepare_acked_retention();
+            stream.prepare_acked_retention(name);
             let (entries, group) = stream.with_group(name).ok_or(Refusal::Outdated)?;
             Scan::new(entries, context.blocks, &context.budget).look_ahead(group, &mut context.budget)?;
         }

@@ -6,9 +6,23 @@ use crate::commands::{
     Command, DeleteGroup, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, Reply, SetGroupPosition,
 };
 use crate::limits::MESSAGE_BYTES_MAX;
+use crate::stream::references::References;
 use crate::types::change::Change;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
+
+/// A read of one stream prepared a retention with ACKED even if the stream lacked the group.
+pub(super) fn apply_of_0_7(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
+    let result = command.apply(context);
+    if let (Command::ReadGroup(read), Err(Stop::Refused(Refusal::GroupNotFound { .. }))) = (command, &result)
+        && let [only] = &read.streams[..]
+        && let Some(mut stream) = context.state.keyspace.stream_mut(&only.stream)
+        && stream.config().retention.references == References::Acked
+    {
+        stream.track_finished();
+    }
+    result
+}
 
 pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
     let rules = context.state.rules();

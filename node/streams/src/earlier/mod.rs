@@ -44,6 +44,7 @@ impl State {
 }
 
 const V0_7: RuleSet = RuleSet {
+    apply: commands::apply_of_0_7,
     quotas_count_everything: false,
     checked_by_quota: quotas::checked,
     takes_work: quotas::takes_work,

@@ -168,7 +168,7 @@ impl Keyspace {
         group: &GroupName,
     ) -> Result<(&Entries, &mut Group), Refusal> {
         let found = self.stream_mut(stream).and_then(|StreamMut { object, .. }| {
-            object.stream.prepare_acked_retention();
+            object.stream.prepare_acked_retention(group);
             object.stream.with_group(group)
         });
         found.ok_or_else(|| Refusal::group_not_found(stream, group))

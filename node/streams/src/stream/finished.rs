@@ -9,6 +9,7 @@ use super::finished_ranges::{Finished, FinishedRange};
 use super::group::Group;
 use super::references::References;
 use crate::types::entry_id::EntryId;
+use crate::types::names::GroupName;
 
 impl Stream {
     /// `None` until the first trim with ACKED from the rules of 0.6.0 on, so that other streams pay nothing.
@@ -21,7 +22,7 @@ impl Stream {
     }
 
     /// Begins to track finished entries. The next trims examine everything that a group has passed before.
-    pub(super) fn track_finished(&mut self) {
+    pub(crate) fn track_finished(&mut self) {
         if self.finished().is_none() {
             self.tracking.get_or_insert_default().finished = Some(Finished::default());
             self.dirty_head = true;
@@ -29,10 +30,14 @@ impl Stream {
         }
     }
 
-    /// Must precede a group read from the rules of 0.6.0 on, so that the retention never examines what that read only looks at.
+    /// Must precede a group read from the rules of 0.6.0 on, so that the retention never examines what that read only looks at. The read
+    /// of a missing group is refused, so it must change nothing.
     #[inline]
-    pub(crate) fn prepare_acked_retention(&mut self) {
-        if self.config.retention.references == References::Acked {
+    pub(crate) fn prepare_acked_retention(&mut self, group: &GroupName) {
+        if self.config.retention.references == References::Acked
+            && self.finished().is_none()
+            && self.groups.contains_key(group)
+        {
             self.track_finished();
         }
     }

@@ -33,7 +33,7 @@ pub enum Rules {
     /// A read with CLAIM takes idle entries at a limit of entries in flight.
     #[n(4)]
     V0_7,
-    /// A quota counts and bounds everything that belongs to its keys.
+    /// A quota counts and bounds everything that belongs to its keys. A read of a missing group leaves the row of its stream unchanged.
     #[n(5)]
     V0_8,
 }
