@@ -2,6 +2,15 @@
 //!
 //! `fixtures/earlier-logs` has a folder for each release, with logs and with the digests that its state machine has computed.
 //! Never record them again to make this test pass. `record.sh` checks new random logs in the same way.
+//!
+//! | file | content |
+//! |---|---|
+//! | `random-*`, `limits` | from `generate.rs` |
+//! | `stories` | the commands of the golden scripts and of tests of single behaviours |
+//! | `model-runs` | random commands of `tests/model` |
+//! | `corners` | commands for the branches of `src/earlier` that the other logs do not reach |
+//!
+//! The reference model and the other tests have only the present rules, so nothing else checks the earlier ones.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 #![allow(clippy::disallowed_methods, reason = "the logs are files")]
 
