@@ -968,6 +968,7 @@ fn the_stories_are_complete() {
         story_of_queues(),
         expectations::story(),
         upgrade::story(),
+        vec![upgrade::creation("mill", levels::Version::V0_8)],
         group_reads::story(),
         backlogs::story(),
         key_field::story(),

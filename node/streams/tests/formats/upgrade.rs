@@ -33,7 +33,7 @@ fn a_finished_upgrade_of_version_14_stays_readable() {
     assert_eq!((state.feature_level(), state.rules()), (14, Rules::V0_8));
 }
 
-fn creation(cluster_id: &str, version: levels::Version) -> Proposal {
+pub(super) fn creation(cluster_id: &str, version: levels::Version) -> Proposal {
     let command = CreateCluster { cluster_id: cluster_id.to_owned(), version }.into();
     Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }
 }
