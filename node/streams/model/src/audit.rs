@@ -96,7 +96,7 @@ impl Audit {
             let is_filtered = entries.iter().any(|entry| entry.id == *id && !passes(&policy, &entry.fields));
             require(!is_filtered, || format!("{id} was delivered although it does not pass the filter"))?;
             // Neither a read within the lease nor a failure while the circuit breaker is open counts.
-            if is_repetition && Rules::V0_4 <= state.rules() || policy.circuit_breaker.is_some() {
+            if is_repetition || policy.circuit_breaker.is_some() {
                 continue;
             }
             let count = self.deliveries.entry(*id).or_default();

@@ -113,7 +113,7 @@ impl Cluster {
     /// The session's decision on the request; `None`: apply it.
     pub(crate) fn admit(&mut self, request: RequestId, command: &Command) -> Option<Result<Outcome, Refusal>> {
         let RequestId { session: id, sequence, completed_below } = request;
-        if request.is_key() && Rules::V0_5 <= self.model.rules {
+        if request.is_key() {
             let (asked, answer) = self.keys.get(&(id, sequence))?;
             return Some(if asked == command {
                 Ok(answer.clone())
@@ -148,8 +148,7 @@ impl Cluster {
         let is_null = matches!(outcome, Ok(Reply::ValuesWritten(ValuesWritten(Datum::Null | Datum::NullArray))));
         let is_full = |outcome: &Outcome| matches!(outcome, Err(Refusal::StreamFull { .. }));
         let has_written = |outcome: &Outcome| outcome.as_ref().is_ok_and(|reply| !matches!(reply, Reply::Answer(_)));
-        let is_refused_batch = Rules::V0_6 <= self.model.rules
-            && matches!(outcome, Ok(Reply::Batched(Batched { results })) if results.iter().any(is_full) && !results.iter().any(has_written));
+        let is_refused_batch = matches!(outcome, Ok(Reply::Batched(Batched { results })) if results.iter().any(is_full) && !results.iter().any(has_written));
         let is_retried = RequestId::is_key_session(*id) && (is_full(outcome) || is_refused_batch);
         if is_nothing || is_retried || waits && is_null {
             return;
@@ -169,19 +168,9 @@ impl Cluster {
                 self.sessions.retain(|open| open.id != *session);
                 Ok(SessionClosed { existed: self.sessions.len() < before }.into())
             }
-            Command::CreateCluster(CreateCluster { cluster_id, version }) => {
-                let is_new = self.cluster_id.is_none();
-                let created = self.create(cluster_id);
-                if is_new && created.is_ok() {
-                    self.model.raise_rules(Rules::supported_at(version.feature_level()));
-                }
-                created.map(Reply::from)
-            }
+            Command::CreateCluster(CreateCluster { cluster_id, .. }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
-            Command::FinishUpgrade(finish) => {
-                self.model.raise_rules(Rules::supported_at(finish.version.feature_level()));
-                Ok(UpgradeFinished {}.into())
-            }
+            Command::FinishUpgrade(_) => Ok(UpgradeFinished {}.into()),
             Command::Pipeline(Pipeline { requests, request_ids: Some(ids) }) => {
                 return self.share(index, proposal, requests, ids, observed);
             }

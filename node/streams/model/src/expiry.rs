@@ -22,7 +22,7 @@ impl Reader<'_, '_> {
             self.corners.reach("policy: a waiting entry expired");
             self.group.pass_on_key(&waiting);
         }
-        self.group.fail(id, 0, Failure { mode: NackMode::Fatal, reason, delay_ms: None, lost_batch: None });
+        self.group.fail(id, 0, Failure { mode: NackMode::Fatal, reason, delay_ms: None, is_loss: false });
         *self.group.counters.expired.get_or_insert(0) += 1;
         true
     }

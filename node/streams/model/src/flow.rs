@@ -1,12 +1,11 @@
-//! The options of a policy that choose and slow the deliveries: filter, circuit breaker, rate limit, priorities, fairness, and the
-//! entries that a group defers.
+//! The options of a policy that choose and slow the deliveries: filter, circuit breaker, rate limit, priorities and fairness.
 
-use millstream_streams::limits::{DEFERRED_PARTITIONS_MAX, LOOKAHEAD_MAX, RATE_TOLERANCE_MS};
+use millstream_streams::limits::{LOOKAHEAD_MAX, RATE_TOLERANCE_MS};
 use millstream_streams::*;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::flow_state::{Deferred, Flow, Partition, Place};
-use crate::state::{Corners, Group, Pending, Stream, Wait};
+use crate::flow_state::{Flow, Place};
+use crate::state::{Group, Pending, Stream, Wait};
 
 const NANOS_PER_MILLI: u128 = 1_000_000;
 
@@ -60,12 +59,6 @@ fn pace(limit: &RateLimit, now_ms: u64) -> (u128, u128) {
     (interval_ns, (u128::from(now_ms) * NANOS_PER_MILLI).saturating_sub(tolerance_ns))
 }
 
-impl Pending {
-    pub(crate) fn partition(&self) -> Option<Partition> {
-        self.key.clone().map(Partition::Key).or(self.place.map(Partition::Place))
-    }
-}
-
 impl Flow {
     fn is_blocked(&self, value: Option<u64>) -> bool {
         self.buckets.get(&value).is_some_and(|bucket| bucket.is_blocked)
@@ -94,7 +87,6 @@ impl Flow {
     pub(crate) fn close_circuit(&mut self) {
         self.failures = 0;
         self.probe_ms = None;
-        self.lost_batch = None;
     }
 
     /// Keeps the used deliveries when the rate limit changes, but waits for at most one period.
@@ -135,13 +127,8 @@ impl Group {
         }
     }
 
-    pub(crate) fn count_failure(&mut self, lost_batch: Option<(String, u64)>) {
-        let is_counted = lost_batch.is_some() && lost_batch == self.flow.lost_batch;
-        if self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some())
-            && !self.is_circuit_open()
-            && !is_counted
-        {
-            self.flow.lost_batch = lost_batch.or(self.flow.lost_batch.take());
+    pub(crate) fn count_failure(&mut self) {
+        if self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some()) && !self.is_circuit_open() {
             self.flow.failures += 1;
             self.pause_if_open();
         }
@@ -226,44 +213,15 @@ impl Group {
             self.known().any(|it| it.wait == Some(Wait::Reader) && it.place.is_some_and(|it| it.value == place.value));
         self.spend(Some(place.value), 1, has_more);
         self.flow.last_value = place.value;
-        let partition = Partition::Place(place);
-        if self.has_unread() {
-            return is_ordered || !self.has_only_deferred(self.find(id).unwrap());
-        }
-        is_ordered || 0 < self.waiting_in(&partition) || self.flow.deferred.iter().all(|it| it.partition != partition)
+        is_ordered || !self.has_only_deferred(self.find(id).unwrap())
     }
 
     pub(crate) fn lookahead(&self) -> usize {
         self.policy.as_ref().and_then(|policy| policy.lookahead).unwrap_or(LOOKAHEAD_MAX) as usize
     }
 
-    fn waiting_in(&self, partition: &Partition) -> usize {
-        let waits = |it: &&Pending| it.wait == Some(Wait::Key) || it.wait == Some(Wait::Reader) && it.place.is_some();
-        self.pending.iter().filter(waits).filter(|it| it.partition().as_ref() == Some(partition)).count()
-    }
-
-    /// Defers the entry after the position if its partition is full or has deferred entries, and returns true then.
-    pub(crate) fn defer(&mut self, entry: &Pending) -> bool {
-        let Some(partition) = entry.partition().filter(|_| Rules::V0_4 <= self.rules) else { return false };
-        if let Some(deferred) = self.flow.deferred.iter_mut().find(|it| it.partition == partition) {
-            deferred.entries += 1;
-            return true;
-        }
-        let is_full =
-            self.lookahead() <= self.waiting_in(&partition) && self.flow.deferred.len() < DEFERRED_PARTITIONS_MAX;
-        if is_full {
-            self.flow.deferred.push(Deferred { partition, after: self.last_id, entries: 1 });
-        }
-        is_full
-    }
-
     pub(crate) fn deferred_entries(&self) -> u64 {
-        self.flow
-            .deferred
-            .iter()
-            .map(|deferred| deferred.entries)
-            .chain(self.ranges.values().map(|it| it.entries))
-            .sum()
+        self.ranges.values().map(|range| range.entries).sum()
     }
 
     /// The part of the lag that is before the position.
@@ -271,21 +229,9 @@ impl Group {
         self.deferred_entries() + self.waiting.len() as u64
     }
 
-    /// Returns true if an entry passes the filter, and is after the position or deferred by the rules of 0.4.0.
+    /// Returns true if an entry passes the filter, and is after the position.
     pub(crate) fn will_read(&self, Entry { id, fields }: &Entry) -> bool {
-        let is_deferred =
-            |it: &Deferred| it.after < *id && self.classify(*id, fields).partition().as_ref() == Some(&it.partition);
-        (self.last_id < *id || self.flow.deferred.iter().any(is_deferred))
-            && self.policy.as_ref().is_none_or(|it| passes(it, fields))
-    }
-
-    /// The group has read all entries up to this id.
-    pub(crate) fn unread_after(&self) -> EntryId {
-        self.flow.deferred.iter().map(|deferred| deferred.after).fold(self.last_id, EntryId::min)
-    }
-
-    fn half_empty(&self) -> impl Iterator<Item = &Deferred> {
-        self.flow.deferred.iter().filter(|it| self.waiting_in(&it.partition) <= self.lookahead() / 2)
+        self.last_id < *id && self.policy.as_ref().is_none_or(|it| passes(it, fields))
     }
 
     /// Returns true if a read would find something to do, apart from the limits of the whole group.
@@ -294,38 +240,5 @@ impl Group {
             || self.flow.must_reclassify
             || self.to_refill().next().is_some()
             || self.deliverable().next().is_some()
-            || self.half_empty().next().is_some()
-    }
-
-    /// Makes deferred entries pending until no partition is half empty. Each pass starts at the oldest deferred entry of those
-    /// partitions, ends when the ones that begin there are full, and fills the later ones on its way.
-    pub(crate) fn refill(&mut self, stream: &Stream, corners: &mut Corners) {
-        while let Some(start) = self.half_empty().map(|deferred| deferred.after).min() {
-            let wanted: Vec<_> =
-                self.half_empty().filter(|it| it.after == start).map(|it| it.partition.clone()).collect();
-            let mut filling: Vec<_> = self.flow.deferred.extract_if(.., |it| start <= it.after).collect();
-            let end = self.last_id;
-            for Entry { id, fields } in stream.entries.iter().filter(|entry| start < entry.id && entry.id <= end) {
-                if filling.iter().all(|it| !wanted.contains(&it.partition)) {
-                    self.flow.deferred.append(&mut filling);
-                    break;
-                }
-                let entry = self.classify(*id, fields);
-                let is_new = passes(self.policy.as_ref().unwrap(), fields) && self.find(*id).is_none();
-                let own = filling
-                    .iter()
-                    .position(|it| is_new && it.after < *id && Some(&it.partition) == entry.partition().as_ref());
-                match own {
-                    Some(at) if self.waiting_in(&filling[at].partition) < self.lookahead() => {
-                        corners.reach("policy: a deferred entry became pending");
-                        filling[at].entries = filling[at].entries.saturating_sub(1);
-                        self.enqueue(entry);
-                    }
-                    Some(at) => self.flow.deferred.push(filling.remove(at)),
-                    None => {}
-                }
-                filling.iter_mut().for_each(|deferred| deferred.after = deferred.after.max(*id));
-            }
-        }
     }
 }

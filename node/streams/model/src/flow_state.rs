@@ -10,13 +10,10 @@ pub struct Flow {
     pub failures: u64,
     /// When the next probe may be delivered.
     pub probe_ms: Option<u64>,
-    /// The consumer of the last batch that was lost, and a number that distinguishes its batches.
-    pub lost_batch: Option<(String, u64)>,
     /// By value. `None`: the whole group.
     pub buckets: BTreeMap<Option<u64>, Bucket>,
     /// The value that had the last turn.
     pub last_value: u64,
-    pub deferred: Vec<Deferred>,
     /// The waiting entries have their places from an earlier policy.
     pub must_reclassify: bool,
     /// No lease ends before this time, because the lease was shortened.
@@ -38,22 +35,7 @@ pub struct Place {
     pub(crate) priority: f64,
 }
 
-/// Entries that are deferred together.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Partition {
-    Key(Vec<u8>),
-    Place(Place),
-}
-
-#[derive(Debug, Clone)]
-pub struct Deferred {
-    pub(crate) partition: Partition,
-    /// The entries between this id and the group's position are deferred.
-    pub after: EntryId,
-    pub entries: u64,
-}
-
-/// A partition under the rules of 0.5.0: numbers for the tenant, and for the ordering key or the priority.
+/// A partition: numbers for the tenant, and for the ordering key or the priority.
 pub(crate) type TenantPart = (u64, u64);
 
 /// The deferred entries of such a partition.

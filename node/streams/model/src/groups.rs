@@ -18,6 +18,11 @@ pub(crate) fn one_more(delivery_count: u64) -> u64 {
     if delivery_count == DELIVERY_COUNT_MAX { delivery_count } else { delivery_count + 1 }
 }
 
+/// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect.
+fn keeps_apart(is_suspect: bool, taken: &[bool]) -> bool {
+    taken.iter().any(|other| is_suspect || *other)
+}
+
 fn group_not_found(stream: &StreamName, group: &GroupName) -> Refusal {
     Refusal::GroupNotFound { stream: stream.clone(), group: group.clone() }
 }
@@ -35,7 +40,7 @@ impl Model {
             self.corners.reach("4.9 MKSTREAM made the stream");
             self.streams.insert(name.clone(), Stream::new(*defaults));
         }
-        let (next_token, rules, unix_ms) = (self.tokens, self.rules, self.unix_ms());
+        let (next_token, unix_ms) = (self.tokens, self.unix_ms());
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
@@ -48,7 +53,7 @@ impl Model {
             }
         }
         let (last_id, entries_read) = stream.place(*position, *entries_read);
-        stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, rules, ..Group::default() });
+        stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, ..Group::default() });
         stream.last_change_index = index;
         Ok(GroupCreated {})
     }
@@ -59,26 +64,22 @@ impl Model {
         let stream = self.named_stream(name)?;
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         let group = stream.groups.get_mut(group_name).ok_or_else(|| group_not_found(name, group_name))?;
-        let is_unchanged = *position == GroupPosition::After(group.last_delivered_id())
-            && (group.rules < Rules::V0_7 || !last_id.is_zero());
-        if is_unchanged && group.has_unread() && Rules::V0_6 <= group.rules {
+        let is_unchanged = *position == GroupPosition::After(group.last_delivered_id()) && !last_id.is_zero();
+        if is_unchanged && group.has_unread() {
             group.entries_read = entries_read;
             stream.last_change_index = index;
             return Ok(GroupPositionSet {});
         }
         let backwards = last_id < group.last_id;
-        group.uncounted_up_to = None;
         let had_rewinds = !std::mem::take(&mut group.rewinds).is_empty();
         if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() || had_rewinds {
             if !is_unchanged {
                 group.forget_unread();
             }
             (group.last_id, group.entries_read) = (last_id, entries_read);
-            group.flow.deferred.clear();
             group.pending.iter_mut().for_each(|pending| pending.replay = None);
             let is_replayed = |it: &&Pending| {
-                Rules::V0_7 <= group.rules
-                    && last_id < it.id
+                last_id < it.id
                     && it.key.is_some()
                     && (it.copy.is_none() || stream.entries.iter().any(|entry| entry.id == it.id))
             };
@@ -99,12 +100,11 @@ impl Model {
 
     /// XGROUP DESTROY.
     pub(crate) fn delete_group(&mut self, index: u64, command: &DeleteGroup) -> Step<GroupDeleted> {
-        let rules = self.rules;
         let stream = self.named_stream(&command.stream)?;
         let existed = stream.groups.remove(&command.group).is_some();
         if existed {
             let is_acked = stream.config.retention.references == References::Acked;
-            if Rules::V0_6 <= rules && is_acked && stream.groups.is_empty() {
+            if is_acked && stream.groups.is_empty() {
                 (stream.waits_for_group, stream.has_lost_group) = (true, true);
             }
             stream.last_change_index = index;
@@ -136,12 +136,7 @@ impl Model {
         if *if_empty && !own.is_empty() {
             return Ok(ConsumerDeleted { pending: 0 });
         }
-        let failure = Failure {
-            mode: NackMode::Fail,
-            reason: "consumer deleted",
-            delay_ms: None,
-            lost_batch: Some(!group.next_token),
-        };
+        let failure = Failure { mode: NackMode::Fail, reason: "consumer deleted", delay_ms: None, is_loss: true };
         for pending in &own {
             match group.policy {
                 Some(_) => group.fail(pending.id, pending.delivery_count, failure),
@@ -179,13 +174,12 @@ impl Model {
         let count = if *count == 0 { COUNT_MAX as usize } else { *count as usize };
         let mut budget = Budget::new((*total_max).into(), *bytes_max, &mut self.shared);
         let mut deliveries = vec![Delivery::default(); streams.len()];
-        let is_current = Rules::V0_7 <= self.rules;
         let group_of = |read: &GroupRead| &self.streams[&read.stream].groups[group_name];
         let has_history = streams.iter().any(|read| {
             matches!(read.from, GroupReadFrom::PendingAfter(after) if group_of(read).pending.iter().any(|it| after < it.id && it.consumer.as_ref() == Some(consumer)))
         });
         let is_first = |read: &GroupRead| match read.from {
-            GroupReadFrom::New => is_current && group_of(read).has_suspect_next(*claim_min_idle_ms),
+            GroupReadFrom::New => group_of(read).has_suspect_next(*claim_min_idle_ms),
             GroupReadFrom::PendingAfter(after) => {
                 let own = group_of(read).pending.iter().filter(|it| it.consumer.as_ref() == Some(consumer));
                 let next = own.map(|it| it.id).filter(|id| after < *id).min();
@@ -213,17 +207,13 @@ impl Model {
                 corners: &mut self.corners,
             };
             let delivery = match from {
-                _ if reader.group.paused && (!is_current || *from == GroupReadFrom::New) => {
+                GroupReadFrom::New if reader.group.paused => {
                     reader.corners.reach("policy: a paused group was read");
                     Delivery::default()
                 }
-                GroupReadFrom::New
-                    if (is_current || reader.group.policy.is_some()) && deliveries.iter().any(|it| it.is_suspect) =>
-                {
-                    Delivery::default()
-                }
+                GroupReadFrom::New if deliveries.iter().any(|it| it.is_suspect) => Delivery::default(),
                 GroupReadFrom::New if reader.group.policy.is_some() => {
-                    reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack, is_current && has_others)
+                    reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack, has_others)
                 }
                 GroupReadFrom::PendingAfter(after) => {
                     let has_new = streams.iter().any(|it| it.from == GroupReadFrom::New);
@@ -239,9 +229,7 @@ impl Model {
                 }
             };
             is_unfinished |= reader.has_expired && delivery.ids.is_empty();
-            if Rules::V0_6 <= self.rules {
-                self.tokens = self.tokens.max(group.next_token);
-            }
+            self.tokens = self.tokens.max(group.next_token);
             stream.groups.insert(group_name.clone(), group);
             deliveries[position] = delivery;
         }
@@ -328,7 +316,7 @@ impl Model {
                 }
                 None => continue,
             };
-            let failure = Failure { mode: *mode, reason: "released", delay_ms: None, lost_batch: None };
+            let failure = Failure { mode: *mode, reason: "released", delay_ms: None, is_loss: false };
             group.fail(*id, delivery_count.unwrap_or(count_after(*mode, count)), failure);
             released += 1;
         }
@@ -355,7 +343,7 @@ impl Model {
             last_id,
             is_continuation,
         } = command;
-        let is_continuation = *is_continuation && Rules::V0_7 <= self.rules;
+        let is_continuation = *is_continuation;
         if let Ok(group) = self.group(name, group_name)
             && !is_continuation
             && group.refuses_claim(
@@ -422,8 +410,8 @@ impl Model {
             let is_loss = !ids_only && (!is_own || 0 < *min_idle_ms);
             let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
             let is_suspect = is_suspect || is_own && delivery_count.is_none() && group.is_suspect_if_repeated(*id);
-            if !ids_only && (group.keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
-                if Rules::V0_7 <= self.rules && !is_loss {
+            if !ids_only && (keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
+                if !is_loss {
                     group.put(*id, Some(consumer), delivered_ms, before);
                 }
                 continue;
@@ -446,7 +434,7 @@ impl Model {
             claimed.push(*id);
         }
         stream.groups.insert(group_name.clone(), group);
-        let is_suspect = Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true);
+        let is_suspect = !ids_only && suspects.contains(&true);
         Ok(Claimed { ids: claimed, more: budget.cut, is_suspect })
     }
 
@@ -498,12 +486,9 @@ impl Model {
         let mut suspects = Vec::new();
         for pending in found {
             let is_suspect = group.is_suspect_if_claimed(pending.id);
-            if !ids_only && group.keeps_apart(is_suspect, &suspects) {
-                if Rules::V0_5 <= self.rules {
-                    reply.cursor = pending.id;
-                    break;
-                }
-                continue;
+            if !ids_only && keeps_apart(is_suspect, &suspects) {
+                reply.cursor = pending.id;
+                break;
             }
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
                 suspects.push(is_suspect);
@@ -579,7 +564,7 @@ impl Reader<'_, '_> {
                 delivery.is_suspect = true;
             }
             self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
-            if fields.is_none() && counts && self.group.policy.is_some() && Rules::V0_7 <= self.group.rules {
+            if fields.is_none() && counts && self.group.policy.is_some() {
                 deleted.push(pending.id);
             }
             live.extend(fields.and(counts.then_some(pending)));
@@ -627,7 +612,7 @@ impl Reader<'_, '_> {
         self.group.rebuild_lists(self.stream, self.corners);
         // What a removed policy has left comes first.
         while delivery.ids.len() < count {
-            self.group.read_ranges(self.stream, self.corners);
+            self.group.read_lists(self.stream, self.corners);
             let Some(entry) = self.group.waiting.keys().next().map(|id| self.stream.entry(*id)) else { break };
             if !entry.map_or(!self.budget.cut, |entry| self.budget.admit(packed_len(&entry.fields))) {
                 return;

@@ -9,6 +9,8 @@
 //! with all queries; and the witness of the simulator, which replays the log of a cluster. Only the latter uses
 //! sessions and node records ([`Cluster`]).
 //!
+//! The model has only the present rules. Those of 0.7.0 differ from them only in quotas, which it lacks.
+//!
 //! The model does not implement the limits on what a command examines (`WORK_MAX`, `TRIM_SCAN_MAX` and others), nor
 //! those on held, redriven and scheduled entries: its users must stay below them. A group must have at most 20 partitions with a
 //! backlog and 100 tenants, and its unread entries must not be offloaded. The model has no defaults by pattern.

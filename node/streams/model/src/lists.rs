@@ -1,4 +1,4 @@
-//! Deferred entries from the rules of 0.6.0 on: the lists of their ids, and the new start of a look-ahead.
+//! Deferred entries: the lists of their ids, and the new start of a look-ahead.
 
 use millstream_streams::*;
 
@@ -10,7 +10,7 @@ use crate::unread::part_of;
 impl Group {
     /// Makes the next deferred entries get lists, unless there are others without.
     pub(crate) fn begin_lists(&mut self) {
-        if Rules::V0_6 <= self.rules && self.ranges.is_empty() {
+        if self.ranges.is_empty() {
             self.lists = Some(Default::default());
         }
     }
@@ -30,7 +30,7 @@ impl Group {
 
     /// Makes missing lists, and counts their entries.
     pub(crate) fn rebuild_lists(&mut self, stream: &Stream, corners: &mut Corners) {
-        if self.rules < Rules::V0_7 || self.lists.is_some() || self.ranges.is_empty() {
+        if self.lists.is_some() || self.ranges.is_empty() {
             return;
         }
         corners.reach("unread: the lists were rebuilt");
@@ -47,24 +47,10 @@ impl Group {
         }
     }
 
-    /// Starts the look-ahead again after a new field, or for deferred entries of 0.4.0, and returns true then.
+    /// Starts the look-ahead again after a new field. Returns true if an ordered group has not caught up since.
     pub(crate) fn rewind_if_needed(&mut self, stream: &Stream, corners: &mut Corners) -> bool {
         let policy = self.policy.clone().unwrap();
-        if !self.convert(corners) {
-            let (after, last) = (self.unread_after(), self.last_id);
-            let mut unread: Vec<_> = stream.entries.iter().filter(|it| self.will_read(it)).map(|it| it.id).collect();
-            self.flow.deferred.clear();
-            self.convert(corners);
-            unread.extend(self.waiting.keys());
-            let (deferred_after, after) = (after, after.min(self.read_up_to()));
-            let before_deferred =
-                stream.entries.iter().map(|it| it.id).rfind(|id| after < *id && *id <= deferred_after);
-            let mut ids = std::iter::successors(after.next(), |id| id.next()).take_while(|id| *id <= deferred_after);
-            self.uncounted_up_to = if ids.all(|id| self.waiting.contains_key(&id)) { None } else { before_deferred };
-            self.rewinds.push(Rewind { after, last, unread, policy, ranges: Default::default() });
-            self.forget_unread();
-            (self.last_id, self.entries_read) = (after, None);
-        } else if self.deferred_by.is_some() && (self.is_ordered() || looks_ahead(&policy)) {
+        if self.deferred_by.is_some() && (self.is_ordered() || looks_ahead(&policy)) {
             self.rewound_from = Some((self.last_id, self.entries_read));
             self.restart_look_ahead(stream, corners);
         }
@@ -74,6 +60,7 @@ impl Group {
 
     /// Fills the partitions that are half empty.
     pub(crate) fn read_lists(&mut self, stream: &Stream, corners: &mut Corners) {
+        self.rebuild_lists(stream, corners);
         while let Some((_, part)) = self.to_refill().min() {
             let mut range = self.ranges[&part];
             let listed = self.lists.as_ref().unwrap()[&part].clone();
@@ -98,27 +85,24 @@ impl Group {
     /// No entry up to this id is unread.
     pub(crate) fn read_up_to(&self) -> EntryId {
         let waiting = self.waiting.keys().map(|id| id.prev().unwrap());
-        waiting.chain(self.ranges.values().map(|range| range.after)).fold(self.unread_after(), EntryId::min)
+        waiting.chain(self.ranges.values().map(|range| range.after)).fold(self.last_id, EntryId::min)
     }
 
     /// The `last-delivered-id` of XINFO GROUPS.
     pub(crate) fn last_delivered_id(&self) -> EntryId {
         match self.read_up_to() {
-            id if self.rules < Rules::V0_6 || id == self.last_id => self.last_id,
+            id if id == self.last_id => self.last_id,
             id if id.seq == u64::MAX => EntryId::new(id.ms, 0),
             id => id,
         }
     }
 
-    /// Moves the group before its unread entries if it has deferred some by other fields, or without lists.
-    pub(crate) fn restart_look_ahead(&mut self, stream: &Stream, corners: &mut Corners) {
-        if self.ranges.is_empty() || self.deferred_by.is_none() && self.lists.is_some() {
-            return;
-        }
+    /// Moves the group before its unread entries, because it has deferred some by other fields.
+    fn restart_look_ahead(&mut self, stream: &Stream, corners: &mut Corners) {
         corners.reach("unread: the look-ahead started again");
         let after = self.read_up_to();
         let last = stream.entries.last().map_or(EntryId::MIN, |entry| entry.id).clamp(after, self.last_id);
-        let policy = self.deferred_by.clone().or(self.policy.clone()).unwrap();
+        let policy = self.deferred_by.clone().unwrap();
         self.rewinds.push(Rewind { after, last, unread: Vec::new(), policy, ranges: self.ranges.clone() });
         self.rewinds.iter_mut().for_each(|rewind| rewind.unread.extend(self.waiting.keys()));
         self.forget_unread();

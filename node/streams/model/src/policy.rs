@@ -16,8 +16,8 @@ pub(crate) struct Failure<'a> {
     pub(crate) reason: &'a str,
     /// Replaces the backoff.
     pub(crate) delay_ms: Option<u64>,
-    /// Equal for the deliveries that a consumer has lost together.
-    pub(crate) lost_batch: Option<u64>,
+    /// The consumer did not report it.
+    pub(crate) is_loss: bool,
 }
 
 pub(crate) fn count_after(mode: NackMode, count: u64) -> u64 {
@@ -59,14 +59,13 @@ impl Group {
         let pending = self.find(id)?;
         let [consumer, _, reason] = pending.failure.as_ref()?;
         let is_loss = pending.is_claim || reason == "lease expired" || reason == "consumer deleted";
-        (Rules::V0_4 <= self.rules && is_loss).then_some(consumer)
+        is_loss.then_some(consumer)
     }
 
     /// Records that a claim takes an entry from its consumer, if it has one.
     pub(crate) fn lose_to_claim(&mut self, id: EntryId, claimer: Option<&ConsumerName>) {
         let earlier = self.silent_consumer(id).map(str::to_owned);
-        if Rules::V0_7 <= self.rules
-            && self.policy.is_some()
+        if self.policy.is_some()
             && let Some(pending) = self.find_mut(id)
             && let Some(owner) = &pending.consumer
         {
@@ -83,7 +82,7 @@ impl Group {
     /// Returns true if an entry would be a suspect after a claim.
     pub(crate) fn is_suspect_if_claimed(&self, id: EntryId) -> bool {
         let pending = self.find(id).cloned().into_iter().collect();
-        let mut after = Group { pending, policy: self.policy.clone(), rules: self.rules, ..Group::default() };
+        let mut after = Group { pending, policy: self.policy.clone(), ..Group::default() };
         after.lose_to_claim(id, None);
         after.is_suspect(id)
     }
@@ -91,19 +90,13 @@ impl Group {
     /// Returns true if an entry may have crashed its last consumer.
     pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
         let is_risky = |it: &Pending| it.is_repeated_loss || self.is_exhausted(it.delivery_count.saturating_add(1));
-        self.silent_consumer(id).is_some() && (self.rules < Rules::V0_6 || self.find(id).is_some_and(is_risky))
+        self.silent_consumer(id).is_some() && self.find(id).is_some_and(is_risky)
     }
 
     /// Returns true if an entry is alone in a delivery that its own consumer repeats.
     pub(crate) fn is_suspect_if_repeated(&self, id: EntryId) -> bool {
         let is_last = self.find(id).is_some_and(|it| self.is_exhausted(it.delivery_count.saturating_add(1)));
-        Rules::V0_7 <= self.rules && (is_last || self.is_suspect(id))
-    }
-
-    /// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect.
-    pub(crate) fn keeps_apart(&self, is_suspect: bool, taken: &[bool]) -> bool {
-        let suspects = |other: &bool| usize::from(is_suspect) + usize::from(*other);
-        taken.iter().any(|other| suspects(other) >= if self.rules < Rules::V0_5 { 2 } else { 1 })
+        is_last || self.is_suspect(id)
     }
 
     /// Returns true if the entry that a read would consider first is a suspect.
@@ -118,7 +111,7 @@ impl Group {
     pub(crate) fn idle_suspect(&self, min_idle_ms: Option<u64>) -> Option<EntryId> {
         let oldest = self.pending.iter().find(|it| it.consumer.is_some())?;
         let is_idle = min_idle_ms? <= self.now_ms - oldest.delivered_ms;
-        (Rules::V0_7 <= self.rules && is_idle && self.is_suspect_if_claimed(oldest.id)).then_some(oldest.id)
+        (is_idle && self.is_suspect_if_claimed(oldest.id)).then_some(oldest.id)
     }
 
     /// Returns true if a pause refuses a claim of these entries. `extending` is its consumer, if it has JUSTID.
@@ -131,18 +124,18 @@ impl Group {
         let idle: Vec<_> =
             examined.filter(|it| it.consumer.is_none() || min_idle_ms <= self.now_ms - it.delivered_ms).collect();
         let extends = extending.is_some() && idle.iter().any(|it| it.consumer.as_ref() == extending);
-        Rules::V0_7 <= self.rules && self.paused && !idle.is_empty() && !extends
+        self.paused && !idle.is_empty() && !extends
     }
 
     /// Returns true if an XNACK has no effect on an entry, because it may be meant for an earlier delivery.
     pub(crate) fn ignores(&self, nack: &Nack, id: EntryId) -> bool {
-        let Some(pending) = self.find(id).filter(|_| Rules::V0_4 <= self.rules && self.policy.is_some() && !nack.force)
-        else {
+        let Some(pending) = self.find(id) else { return false };
+        if self.policy.is_none() || nack.force {
             return false;
-        };
+        }
         match &pending.consumer {
             None => nack.mode != NackMode::Fatal,
-            Some(_) if nack.consumer.is_none() && Rules::V0_5 <= self.rules => false,
+            Some(_) if nack.consumer.is_none() => false,
             Some(owner) => {
                 nack.consumer.as_ref() != Some(owner) && self.silent_consumer(id).is_some_and(|it| it != owner.as_str())
             }
@@ -157,7 +150,7 @@ impl Group {
 
     /// Returns true if it is a delivery when a consumer reads its own pending entry again.
     pub(crate) fn counts_repetition(&self, pending: &Pending) -> bool {
-        let Some(policy) = self.policy.as_ref().filter(|_| Rules::V0_4 <= self.rules) else { return true };
+        let Some(policy) = &self.policy else { return true };
         let has_waited = pending.delivered_ms + self.backoff_ms(pending.delivery_count).unwrap_or(0) <= self.now_ms;
         policy.lease_ms.is_none() && !self.is_circuit_open() && has_waited
     }
@@ -189,12 +182,7 @@ impl Group {
     }
 
     /// Releases an entry with a new delivery count. With a policy, the entry then waits.
-    pub(crate) fn fail(
-        &mut self,
-        id: EntryId,
-        count: u64,
-        Failure { mode, reason, delay_ms, lost_batch }: Failure<'_>,
-    ) {
+    pub(crate) fn fail(&mut self, id: EntryId, count: u64, Failure { mode, reason, delay_ms, is_loss }: Failure<'_>) {
         let before = self.find(id).cloned().unwrap_or_default();
         if before.replay.is_some() {
             self.take_without_result(id);
@@ -202,7 +190,6 @@ impl Group {
         }
         let is_excused = before.consumer.is_some() && mode == NackMode::Fail && self.is_circuit_open();
         let count = count.saturating_sub(is_excused.into());
-        let is_loss = lost_batch.is_some() && Rules::V0_6 <= self.rules;
         let is_repeated_loss = is_loss && self.silent_consumer(id).is_some();
         let has_breaker = self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some());
         let owner = before.consumer.as_ref().and_then(|name| self.consumers.get_mut(name));
@@ -219,7 +206,7 @@ impl Group {
             (NackMode::Fail, Some(pause_ms)) if delay_ms != Some(0) => Wait::Backoff(self.now_ms + pause_ms),
             _ => Wait::Reader,
         };
-        let keeps_loss = mode == NackMode::Silent && Rules::V0_6 <= self.rules && self.silent_consumer(id).is_some();
+        let keeps_loss = mode == NackMode::Silent && self.silent_consumer(id).is_some();
         let pending = self.find_mut(id).unwrap();
         pending.wait = Some(wait);
         if keeps_loss && wait == Wait::Reader {
@@ -232,15 +219,14 @@ impl Group {
         if before.consumer.is_some() && mode != NackMode::Silent {
             self.counters.failed += 1;
             if !is_loss || is_new_loss {
-                let batch = before.consumer.map(|it| it.to_string()).zip(lost_batch);
-                self.count_failure(batch.filter(|_| self.rules == Rules::V0_5));
+                self.count_failure();
             }
         }
     }
 
     fn give_up(&mut self, id: EntryId, reason: &str) {
         let count = self.find(id).unwrap().delivery_count;
-        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, delay_ms: None, lost_batch: None });
+        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, delay_ms: None, is_loss: false });
     }
 
     /// Makes a pending entry a dead letter if it has no deliveries left, and returns true then.
@@ -336,25 +322,18 @@ impl Model {
             return Err(invalid().into());
         }
         let retries_at_once = |it: &Policy| it.backoff.is_none() && Some(1) < it.max_deliveries;
-        let lacks_backoff = Rules::V0_6 <= self.rules && policy.as_ref().is_some_and(retries_at_once);
-        let reply = PolicySet { lacks_backoff };
+        let reply = PolicySet { lacks_backoff: policy.as_ref().is_some_and(retries_at_once) };
         if group.policy == *policy {
             return Ok(reply);
         }
         let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
         let has_dead_letters = old.dead_letter_stream.is_some();
-        let depends = |it: &Pending| {
-            (it.wait.is_some() || it.key.is_some()) && self.rules < Rules::V0_5
-                || it.copy.is_some()
-                || it.wait == Some(Wait::DeadLetter) && has_dead_letters
-        };
+        let depends = |it: &Pending| it.copy.is_some() || it.wait == Some(Wait::DeadLetter) && has_dead_letters;
         let new = policy.clone().unwrap_or_default();
         let fields = partition_fields;
-        if !group.flow.deferred.is_empty() && (policy.is_none() || fields(&old) != fields(&new)) {
-            self.corners.reach("policy: not changed, because entries are deferred");
-            return Err(invalid().into());
-        }
-        if let Some(lease_ms) = new.lease_ms.filter(|_| new.lease_ms < old.lease_ms && Rules::V0_6 <= self.rules) {
+        if let Some(lease_ms) = new.lease_ms
+            && new.lease_ms < old.lease_ms
+        {
             group.flow.leases_last_until_ms = self.clock_ms + lease_ms;
         }
         if old.circuit_breaker != new.circuit_breaker {
@@ -362,9 +341,7 @@ impl Model {
         }
         match (&old.rate_limit, &new.rate_limit) {
             (old, new) if old == new => {}
-            (Some(old), Some(new)) if old.field == new.field && Rules::V0_5 <= self.rules => {
-                group.flow.change_rate(old, new, self.clock_ms)
-            }
+            (Some(old), Some(new)) if old.field == new.field => group.flow.change_rate(old, new, self.clock_ms),
             _ => group.flow.buckets.clear(),
         }
         group.flow.must_reclassify |= fields(&old) != fields(&new) && !group.waiting.is_empty();
@@ -394,7 +371,7 @@ impl Model {
         }
         if group.policy.as_ref().and_then(|it| it.filter.as_ref()) != new.filter.as_ref() {
             group.lists = None;
-            group.flow.must_reclassify |= Rules::V0_7 <= self.rules && policy.is_some() && !group.waiting.is_empty();
+            group.flow.must_reclassify |= policy.is_some() && !group.waiting.is_empty();
         }
         group.policy.clone_from(policy);
         if group.count_max() == usize::MAX {
@@ -471,7 +448,7 @@ impl Model {
                 SettleAction::Fail(reason) => (NackMode::Fail, reason.as_str()),
                 SettleAction::Reject(reason) => (NackMode::Fatal, reason.as_str()),
             };
-            group.fail(*id, count_after(mode, count), Failure { mode, reason, delay_ms: *delay_ms, lost_batch: None });
+            group.fail(*id, count_after(mode, count), Failure { mode, reason, delay_ms: *delay_ms, is_loss: false });
             released += 1;
         }
         *self.group_mut(stream, name).unwrap() = group;
@@ -504,7 +481,7 @@ impl Model {
             let source = &self.streams[stream];
             let is_between = source.entries.iter().any(|it| it.id <= id) && source.entries.iter().any(|it| id <= it.id);
             let is_trimmed = id <= source.last_id && !is_between;
-            let may_return = id <= group.last_id || Rules::V0_7 <= self.rules && is_trimmed;
+            let may_return = id <= group.last_id || is_trimmed;
             let fields = if may_return { fields } else { None };
             left -= u32::from(fields.is_some());
             let Some(fields) = fields.filter(|_| group.known().all(|it| it.id != id)) else {
@@ -516,9 +493,7 @@ impl Model {
             let entry = Pending { copy: Some(fields.clone()), ..group.classify(id, &fields) };
             let of_key = group.pending.iter_mut().chain(group.waiting.values_mut());
             let next = of_key.filter(|it| entry.key.is_some() && it.key == entry.key).min_by_key(|it| it.id);
-            let overtaken = next.filter(|it| {
-                Rules::V0_7 <= self.rules && id < it.id && it.wait == Some(Wait::Reader) && it.failure.is_none()
-            });
+            let overtaken = next.filter(|it| id < it.id && it.wait == Some(Wait::Reader) && it.failure.is_none());
             let is_first = overtaken.map(|it| it.wait = Some(Wait::Key)).is_some();
             group.enqueue(entry);
             if is_first {
@@ -560,12 +535,7 @@ impl Model {
                 fired.backoffs += 1;
             } else {
                 self.corners.reach("policy: a lease expired");
-                let failure = Failure {
-                    mode: NackMode::Fail,
-                    reason: "lease expired",
-                    delay_ms: None,
-                    lost_batch: Some(pending.delivered_ms),
-                };
+                let failure = Failure { mode: NackMode::Fail, reason: "lease expired", delay_ms: None, is_loss: true };
                 group.fail(pending.id, pending.delivery_count, failure);
                 group.counters.leases_expired += 1;
                 fired.leases += 1;

@@ -5,7 +5,7 @@ use millstream_streams::*;
 use crate::flow::{looks_ahead, passes};
 use crate::groups::{Reader, one_more, packed_len};
 use crate::lag::entries_read_after;
-use crate::state::{Pending, Wait};
+use crate::state::Pending;
 
 /// The pending entries that a read delivers.
 struct Selected {
@@ -35,14 +35,12 @@ impl Reader<'_, '_> {
         no_ack: bool,
         has_others: bool,
     ) -> Delivery {
-        let is_current = Rules::V0_7 <= self.group.rules;
-        let keeps_unread = is_current || Rules::V0_5 <= self.group.rules && self.group.convert(self.corners);
         let capacity = self.group.capacity(self.consumer).min(wanted as u64);
         self.corners.reach_if(capacity == 0, "policy: a read reached a limit in flight");
         if capacity == 0 {
             return match min_idle_ms {
-                Some(min_idle_ms) if is_current => self.claim_at_limit(wanted, min_idle_ms, no_ack, has_others),
-                _ => Delivery::default(),
+                Some(min_idle_ms) => self.claim_at_limit(wanted, min_idle_ms, no_ack, has_others),
+                None => Delivery::default(),
             };
         }
         let count = self.group.allowance(None, capacity) as usize;
@@ -51,21 +49,16 @@ impl Reader<'_, '_> {
         let is_probe = self.group.is_circuit_open();
         let mut new = Vec::new();
         if 0 < count {
-            if is_current {
-                looks_ahead |= self.group.rewind_if_needed(self.stream, self.corners);
-            } else if Rules::V0_6 <= self.group.rules && keeps_unread && looks_ahead {
-                self.group.restart_look_ahead(self.stream, self.corners);
-            }
+            looks_ahead |= self.group.rewind_if_needed(self.stream, self.corners);
             self.group.reclassify(self.stream);
-            self.group.refill(self.stream, self.corners);
-            self.group.read_ranges(self.stream, self.corners);
+            self.group.read_lists(self.stream, self.corners);
             if looks_ahead || is_probe {
-                new = self.select_new(count, keeps_unread, looks_ahead);
+                new = self.select_new(count, looks_ahead);
             }
         }
         let again = self.select_pending(count - new.len(), is_probe, min_idle_ms, has_others);
         if !looks_ahead && !is_probe {
-            new = self.select_new(again.free(), keeps_unread, false);
+            new = self.select_new(again.free(), false);
         }
         let delivery = self.give(again, new, no_ack);
         self.corners.reach_if(is_probe && !delivery.ids.is_empty(), "policy: a probe was delivered");
@@ -98,7 +91,6 @@ impl Reader<'_, '_> {
     }
 
     fn give(&mut self, again: Selected, new: Vec<Pending>, no_ack: bool) -> Delivery {
-        let is_current = Rules::V0_7 <= self.group.rules;
         let mut delivery = Delivery::default();
         let previous =
             |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
@@ -116,10 +108,10 @@ impl Reader<'_, '_> {
         if !delivery.ids.is_empty() {
             self.group.pause_if_open();
         }
-        // The reply needs the copies. From 0.7.0 on, `Model::collect` acknowledges their entries.
+        // The reply needs the copies, so `Model::collect` acknowledges their entries.
         for &id in &delivery.ids {
             let has_copy = self.group.find(id).is_some_and(|it| it.copy.is_some());
-            if no_ack && (!has_copy || !is_current && self.stream.is_live(id)) {
+            if no_ack && !has_copy {
                 self.group.take(id);
             }
         }
@@ -187,7 +179,7 @@ impl Reader<'_, '_> {
                 self.group.pass_on_key(&waiting);
             }
             self.group.discard(id, self.corners);
-            if let Some(previous) = self.group.find(id).cloned().filter(|_| Rules::V0_4 <= self.group.rules) {
+            if let Some(previous) = self.group.find(id).cloned() {
                 self.group.find_mut(id).unwrap().key = None;
                 self.group.pass_on_key(&previous);
             }
@@ -229,47 +221,29 @@ impl Reader<'_, '_> {
 
     /// Selects new entries and moves the position. An entry waits if its ordering key is in use, or
     /// if it must wait for its turn.
-    fn select_new(&mut self, count: usize, keeps_unread: bool, all_wait: bool) -> Vec<Pending> {
-        let keeps_unread = Rules::V0_7 <= self.group.rules
-            || keeps_unread && (self.group.is_ordered() || looks_ahead(self.group.policy.as_ref().unwrap()));
+    fn select_new(&mut self, count: usize, all_wait: bool) -> Vec<Pending> {
         let mut selected = Vec::<Pending>::new();
         let after = self.group.last_id;
-        if keeps_unread {
-            self.group.begin_lists();
-        }
+        self.group.begin_lists();
         for whole @ &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
             if selected.len() == count || self.group.deferred_by.is_some() {
                 break;
             }
             let entry = self.group.classify(id, fields);
             let key = entry.key.as_ref();
-            let is_ended = self.budget.cut && entry.place.is_none() && !keeps_unread;
             let is_held = self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key));
             if self.group.was_read(whole) {
                 self.corners.reach("unread: an entry was read before the new start");
             } else if self.group.stays_pending(id) {
-                if is_ended {
-                    break;
-                }
-                if keeps_unread && passes(self.group.policy.as_ref().unwrap(), fields) {
+                if passes(self.group.policy.as_ref().unwrap(), fields) {
                     self.group.include(&entry);
                 }
                 self.corners.reach("policy: a read skipped a new entry that is pending");
             } else if !passes(self.group.policy.as_ref().unwrap(), fields) {
                 self.corners.reach("policy: an entry was filtered");
                 *self.group.counters.filtered.get_or_insert(0) += 1;
-            } else if keeps_unread && (all_wait || is_held || self.group.has_range_for(&entry)) {
+            } else if all_wait || is_held || self.group.has_range_for(&entry) {
                 self.group.wait_or_defer(entry, is_held, self.corners);
-            } else if !keeps_unread && self.group.defer(&entry) {
-                self.corners.reach("policy: an entry was deferred");
-            } else if is_ended {
-                break;
-            } else if entry.place.is_some() {
-                self.group.enqueue(entry);
-            } else if is_held {
-                self.corners.reach("policy: an entry was held back");
-                let held = self.group.put(id, None, 0, 0);
-                (held.wait, held.key) = (Some(Wait::Key), entry.key);
             } else if self.expire(id, fields) {
                 self.corners.reach("policy: a new entry expired");
             } else if self.budget.admit(packed_len(fields)) {
@@ -280,12 +254,6 @@ impl Reader<'_, '_> {
             }
             self.group.entries_read = entries_read_after(self.stream, self.group, id);
             self.group.last_id = id;
-            if let Some(last) = self.group.uncounted_up_to {
-                self.group.entries_read = None;
-                if last <= id && !self.group.has_unread() {
-                    self.group.uncounted_up_to = None;
-                }
-            }
             if let Some((position, read)) = self.group.rewound_from.take_if(|(position, _)| *position <= id) {
                 self.group.entries_read = if position == id { read } else { None };
             }

@@ -16,8 +16,6 @@ pub struct Model {
     pub streams: BTreeMap<StreamName, Stream>,
     /// Commands on keys outside database 0 are not modelled: each observed outcome is accepted.
     pub ignores_other_databases: bool,
-    /// The rules to which the log has switched.
-    pub rules: Rules,
     /// The first token of a new group.
     pub tokens: u64,
     pub corners: Corners,
@@ -78,7 +76,7 @@ pub struct Stream {
     pub waits_for_group: bool,
     /// That was so because its last group was deleted.
     pub has_lost_group: bool,
-    /// A client has set a retention with a limit, under the rules of 0.7.0.
+    /// A client has set a retention with a limit.
     pub has_own_retention: bool,
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.
@@ -151,14 +149,9 @@ pub struct Group {
     pub rewinds: Vec<Rewind>,
     /// During a read that starts again: the position before, with its `entries_read`.
     pub rewound_from: Option<(EntryId, Option<u64>)>,
-    /// After a failed conversion: the last entry before the deferred ones. `entries_read` is unknown until the group has read all
-    /// entries that it passes, and is beyond that one.
-    pub uncounted_up_to: Option<EntryId>,
     /// Entries that were trimmed before a consumer received them.
     pub trimmed_unread: u64,
-    /// A copy of [`Model::rules`], made before each command.
-    pub rules: Rules,
-    /// The same of [`Model::clock_ms`].
+    /// A copy of [`Model::clock_ms`], made before each command.
     pub now_ms: u64,
 }
 
@@ -261,7 +254,7 @@ impl Stream {
             // A group that has started again skips what it had read.
             let is_skipped = group.rewinds.iter().any(|it| it.after < id && id <= it.last)
                 && self.entry(id).is_none_or(|it| group.was_read(it));
-            group.unread_after() < id && !is_skipped
+            group.last_id < id && !is_skipped
                 || group.find(id).is_some()
                 || group.has_unread() && self.entry(id).is_some_and(|it| group.is_unread(it))
         })
@@ -271,13 +264,13 @@ impl Stream {
     pub(crate) fn trim_at(&mut self, at: usize, corners: &mut Corners) {
         let entry = self.entries.remove(at);
         let Entry { id, fields } = entry.clone();
-        let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && Rules::V0_4 <= group.rules);
+        let keeping = self.groups.values_mut().filter(|group| group.policy.is_some());
         for pending in keeping.filter_map(|group| group.find_mut(id)) {
             corners.reach("policy: the fields of a trimmed entry were kept");
             pending.copy.get_or_insert(fields.clone());
             pending.replay = None;
         }
-        for group in self.groups.values_mut().filter(|group| Rules::V0_5 <= group.rules) {
+        for group in self.groups.values_mut() {
             let is_lost = group.forget(&entry) || group.will_read(&entry);
             corners.reach_if(is_lost, "unread: an entry was trimmed");
             group.trimmed_unread += u64::from(is_lost);

@@ -7,15 +7,6 @@ use crate::budget::ByteLimit;
 use crate::outcome::{Step, Stop, is_same_refusal};
 use crate::state::Model;
 
-/// The rules to which a command switches, if it does.
-fn rules_set_by(write: &WriteValues) -> Option<Rules> {
-    match write.operation {
-        values::ValueWrite::Key(values::KeyWrite::SetLimits(_)) => Some(Rules::V0_4),
-        values::ValueWrite::Key(values::KeyWrite::SetRules(rules)) => Some(rules),
-        _ => None,
-    }
-}
-
 fn is_delivery_in_other_database(timer: &Timer) -> bool {
     matches!(timer, Timer::Retries { stream, .. } | Timer::DeadLetters { stream, .. } | Timer::Schedule(stream) if stream.db() != DEFAULT_DB)
 }
@@ -25,11 +16,6 @@ impl Model {
     pub fn step(&mut self, index: u64, proposal: &Proposal, observed: &Outcome) -> Result<(), String> {
         self.begin(proposal);
         self.judge(index, &proposal.command, observed)
-    }
-
-    pub(crate) fn raise_rules(&mut self, rules: Rules) {
-        self.rules = self.rules.max(rules);
-        self.streams.values_mut().flat_map(|it| it.groups.values_mut()).for_each(|it| it.rules = self.rules);
     }
 
     /// Prepares the model for a command.
@@ -59,14 +45,7 @@ impl Model {
 
     /// `observed` is `None` if the outcome is unknown: for an operation of a refused batch.
     pub(crate) fn run(&mut self, index: u64, command: &Command, observed: Option<&Outcome>) -> Step<Reply> {
-        if let (Command::WriteValues(write), Some(Ok(reply))) = (command, observed)
-            && let Some(rules) = rules_set_by(write)
-        {
-            self.raise_rules(rules);
-            return Ok(reply.clone());
-        }
         for group in self.streams.values_mut().flat_map(|stream| stream.groups.values_mut()) {
-            group.rules = self.rules;
             group.now_ms = self.clock_ms;
         }
         if self.ignores(command) {
@@ -214,7 +193,6 @@ impl Model {
         self.payloads.extend(named.into_iter().map(entry));
         if let (Command::ReadGroup(read @ ReadGroup { no_ack: true, .. }), Reply::Delivered(delivered)) =
             (command, reply)
-            && Rules::V0_7 <= self.rules
         {
             for (source, delivery) in read.streams.iter().zip(&delivered.streams) {
                 let group = self.group_mut(&source.stream, &read.group).unwrap();

@@ -77,9 +77,7 @@ impl Model {
         stream.last_id = id;
         stream.last_change_index = index;
         let mut groups = std::mem::take(&mut stream.groups);
-        for group in
-            groups.values_mut().filter(|it| Rules::V0_5 <= self.rules && !it.paused && !it.consumers.is_empty())
-        {
+        for group in groups.values_mut().filter(|it| !it.paused && !it.consumers.is_empty()) {
             if (previous..id).contains(&group.last_id) && group.policy.as_ref().is_some_and(|it| !passes(it, fields)) {
                 self.corners.reach("policy: an idle group skipped a new entry");
                 (group.entries_read, group.last_id) = (entries_read_after(stream, group, id), id);
@@ -116,9 +114,8 @@ impl Model {
         };
         let mut results = Vec::new();
         for id in ids {
-            let is_kept = stream.groups.values().any(|group| {
-                Rules::V0_7 <= group.rules && group.pending.iter().any(|it| it.id == *id && it.copy.is_some())
-            });
+            let is_kept =
+                stream.groups.values().any(|group| group.pending.iter().any(|it| it.id == *id && it.copy.is_some()));
             let (mut result, changed) = stream.delete(*id, *references, &mut self.corners);
             if is_kept && *references == References::Delete {
                 stream.max_deleted_id = stream.max_deleted_id.max(stream.last_id.min(*id));
@@ -217,7 +214,6 @@ impl Model {
         if !exists && !create_stream {
             return Err(Refusal::StreamNotFound { stream: name.clone() }.into());
         }
-        let is_current = Rules::V0_7 <= self.rules;
         let stream = self.streams.entry(name.clone()).or_default();
         if retention.is_some_and(|retention| !capacity::fits(stream.capacity, retention)) {
             return Err(invalid().into());
@@ -234,7 +230,7 @@ impl Model {
             stream.producers.keys.clear();
         }
         let marks = (stream.waits_for_group, stream.has_own_retention);
-        if is_current && let Some(retention) = retention {
+        if let Some(retention) = retention {
             let is_acked = retention.references == References::Acked && retention.has_limit();
             stream.waits_for_group |= is_acked && stream.groups.is_empty();
             stream.has_own_retention = retention.has_limit();
@@ -314,9 +310,7 @@ impl Stream {
         for group in self.groups.values_mut() {
             group.forget(&entry);
             group.find_mut(id).into_iter().for_each(|pending| pending.replay = None);
-            if Rules::V0_7 <= group.rules
-                && let Some(pending @ Pending { wait: Some(Wait::Backoff(_)), copy: None, .. }) = group.find_mut(id)
-            {
+            if let Some(pending @ Pending { wait: Some(Wait::Backoff(_)), copy: None, .. }) = group.find_mut(id) {
                 pending.wait = Some(Wait::Reader);
             }
         }

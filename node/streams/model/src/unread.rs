@@ -1,6 +1,4 @@
-//! The entries that a group has passed without delivering them, under the rules of 0.5.0.
-
-use std::collections::BTreeMap;
+//! The entries that a group has passed without delivering them.
 
 use millstream_streams::*;
 use xxhash_rust::xxh3::xxh3_64;
@@ -57,8 +55,7 @@ impl Group {
     pub(crate) fn reclassify(&mut self, stream: &Stream) {
         if std::mem::take(&mut self.flow.must_reclassify) {
             for Entry { id, fields } in &stream.entries {
-                if Rules::V0_7 <= self.rules
-                    && !passes(self.policy.as_ref().unwrap(), fields)
+                if !passes(self.policy.as_ref().unwrap(), fields)
                     && let Some(waiting) = self.waiting.remove(id)
                 {
                     self.pass_on_key(&waiting);
@@ -139,83 +136,6 @@ impl Group {
             .iter()
             .filter(|(part, it)| self.count_in(**part) <= it.refill_at)
             .map(|(part, it)| (it.after, *part))
-    }
-
-    /// Reads the oldest of those ranges until its partition is full, and the later ones on the way. Repeats that while there are any.
-    pub(crate) fn read_ranges(&mut self, stream: &Stream, corners: &mut Corners) {
-        self.rebuild_lists(stream, corners);
-        if self.lists.is_some() {
-            return self.read_lists(stream, corners);
-        }
-        while let Some((start, wanted)) = self.to_refill().min() {
-            let (end, mut reached) = (self.ranges[&wanted].last, start);
-            let mut changed = BTreeMap::from([(wanted, self.ranges[&wanted])]);
-            let mut entries = stream.entries.iter().filter(|entry| start < entry.id && entry.id <= end).peekable();
-            while let Some(entry) = entries.next_if(|_| self.count_in(wanted) < self.count_max()) {
-                reached = entry.id;
-                let Some(waiting) = self.to_waiting(entry) else { continue };
-                let Some(&range) = changed.get(&waiting.part).or(self.ranges.get(&waiting.part)) else { continue };
-                if (start..reached).contains(&range.after)
-                    && reached <= range.last
-                    && self.count_in(waiting.part) < self.count_max()
-                {
-                    let is_new = self.known().all(|it| it.id != reached) && !self.was_read(entry);
-                    let has_more = reached.max(stream.max_deleted_id) < range.last && Some(0) < self.counters.filtered;
-                    changed.insert(
-                        waiting.part,
-                        Range {
-                            after: reached,
-                            entries: range.entries.saturating_sub(is_new.into()).max(has_more.into()),
-                            ..range
-                        },
-                    );
-                    if is_new {
-                        corners.reach("unread: a deferred entry was read");
-                        self.wait(waiting, false);
-                    }
-                }
-            }
-            reached = if entries.next().is_none() { end } else { reached };
-            let passed = self.to_refill().filter(|(after, _)| (start..reached).contains(after)).map(|(_, part)| part);
-            for part in passed.chain([wanted]).filter(|part| self.count_in(*part) < self.count_max()) {
-                changed.entry(part).or_insert(self.ranges[&part]).after = reached;
-            }
-            changed.into_iter().for_each(|(part, range)| self.store(part, range));
-        }
-    }
-
-    /// Takes over what the rules of 0.4.0 have made pending or deferred. Returns false if those rules still apply to the group.
-    pub(crate) fn convert(&mut self, corners: &mut Corners) -> bool {
-        let is_undelivered = |it: &Pending| {
-            matches!(it.wait, Some(Wait::Reader | Wait::Key))
-                && it.failure.is_none()
-                && it.copy.is_none()
-                && it.partition().is_some()
-        };
-        let mut ranges = Vec::new();
-        for deferred in &self.flow.deferred {
-            let mut undelivered = self.pending.iter().filter(|it| is_undelivered(it));
-            let example = undelivered.find(|it| it.partition().as_ref() == Some(&deferred.partition));
-            let has_tenants = self.is_ordered() && self.policy.as_ref().and_then(turn_field).is_some();
-            let Some(example) = example.filter(|_| !has_tenants) else { return false };
-            let part = part_of(&Pending { place: example.place.filter(|_| example.key.is_none()), ..example.clone() });
-            ranges.push((
-                part,
-                Range { after: deferred.after, last: self.last_id, entries: deferred.entries, refill_at: 0 },
-            ));
-        }
-        for entry in self.pending.extract_if(.., |it| is_undelivered(it)) {
-            corners.reach("unread: a pending entry was converted");
-            self.waiting.insert(entry.id, Pending { part: part_of(&entry), delivery_count: 0, ..entry });
-        }
-        while let Some(waiting) = self.waiting.last_entry().filter(|it| self.last_id < *it.key()).map(|it| it.remove())
-        {
-            self.pass_on_key(&waiting);
-        }
-        self.flow.deferred.clear();
-        self.lists.take_if(|_| !ranges.is_empty());
-        ranges.into_iter().for_each(|(part, range)| self.store(part, range));
-        true
     }
 
     /// Lets the retries wait like new entries, when the policy is removed.

@@ -25,8 +25,8 @@ pub(crate) struct Profile {
     producers: bool,
     /// With policies and scheduled entries.
     policies: bool,
-    /// With the rules and options of 0.4.0 for policies.
-    upgrades: bool,
+    /// Policies also choose and slow the deliveries, and let entries expire.
+    flow_options: bool,
     /// With key fields.
     keys: bool,
 }
@@ -169,7 +169,7 @@ impl Generator {
             ends: random.once_in(12),
             producers: random.once_in(6),
             policies: random.once_in(2),
-            upgrades: !seed.is_multiple_of(3),
+            flow_options: !seed.is_multiple_of(3),
             keys: seed.is_multiple_of(5),
         };
         let at_ms = random.pick(&[0, 3, 1000, 5000]);
@@ -203,14 +203,6 @@ impl Generator {
             // No wall clock shows a time before 1970.
             let offset_ms = self.random.pick(&[-1500, -20, 0, 0, 7, 1500]).max(-model.clock_ms.cast_signed());
             SetTimeOffset { offset_ms }.into()
-        } else if self.profile.policies
-            && self.profile.upgrades
-            && model.rules == Rules::V0_3
-            && self.random.once_in(10)
-        {
-            crate::support::upgrade()
-        } else if (Rules::V0_4..Rules::NEWEST).contains(&model.rules) && self.random.once_in(50) {
-            WriteValues::switch_to(self.random.pick(&[Rules::V0_5, Rules::V0_6, Rules::V0_7, Rules::NEWEST])).into()
         } else {
             self.command(model)
         };
@@ -361,7 +353,7 @@ impl Generator {
             Kind::Query => self.query(name, group, consumer, model).into(),
             Kind::SetPolicy => {
                 let policy = (!self.random.once_in(10)).then(|| self.group_policy(stream, &group));
-                let policy = policy.map(|policy| self.with_newer_options(policy, model.rules));
+                let policy = policy.map(|policy| self.with_flow_options(policy));
                 let update =
                     self.random.seldom(5, |random| OPTIONS.into_iter().filter(|_| random.once_in(3)).collect());
                 SetPolicy { stream: name, group, policy: policy.map(Box::new), update }.into()
@@ -479,9 +471,9 @@ impl Generator {
         }
     }
 
-    fn with_newer_options(&mut self, policy: Policy, rules: Rules) -> Policy {
+    fn with_flow_options(&mut self, policy: Policy) -> Policy {
         let random = &mut self.random;
-        if !self.profile.upgrades {
+        if !self.profile.flow_options {
             return policy;
         }
         let name = |random: &mut Random| random.pick(&["n", "n", "m"]).as_bytes().to_vec();
@@ -502,13 +494,10 @@ impl Generator {
             fairness_field: random.seldom(4, name),
             lookahead: random.seldom(1, |random| random.pick(&[1, 1, 2, 4])),
             max_in_flight_per_tenant: random.seldom(3, |random| random.between(1, 2)),
+            max_wait_ms: random.seldom(3, |random| random.pick(&[0, 1, 20, 20, 500, 500, 3_000, 3_000])),
+            deadline_field: random.seldom(4, name),
             ..policy
         };
-        // A finished upgrade switches to these rules before it allows the options.
-        if Rules::V0_7 <= rules {
-            policy.max_wait_ms = random.seldom(3, |random| random.pick(&[0, 1, 20, 20, 500, 500, 3_000, 3_000]));
-            policy.deadline_field = random.seldom(4, name);
-        }
         if !random.once_in(10) {
             let has_partitions = [&policy.ordering_key, &policy.priority_field, &policy.fairness_field] != [&None; 3];
             policy.lookahead = policy.lookahead.filter(|_| has_partitions);

@@ -87,8 +87,7 @@ impl Offloading {
             let groups = self.state.groups(key, None, 10).unwrap_or_default();
             let mut infos = groups.iter().map(|it| self.state.policy_info(key, &it.group).unwrap());
             self.state.capacity(key).is_some()
-                || Rules::V0_5 <= self.state.rules()
-                    && infos.any(|it| it.policy.is_some() || it.waiting.or(it.deferred).is_some())
+                || infos.any(|it| it.policy.is_some() || it.waiting.or(it.deferred).is_some())
         };
         let needs_all = |it: &Command| {
             trims_locally(it)

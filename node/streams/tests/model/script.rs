@@ -322,7 +322,7 @@ fn tell(text: &mut String, command: &Command) {
             })
         }
         Command::SetPolicy(SetPolicy { stream, group, policy, update }) => {
-            // The language lacks the options of 0.4.0.
+            // The language lacks the other options.
             writeln!(text, "# {policy:?}, update: {update:?}").unwrap();
             let (line, policy) =
                 (Line::new("set_policy").tag(policy.is_none(), "none"), policy.clone().unwrap_or_default());
