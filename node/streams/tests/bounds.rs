@@ -1,6 +1,8 @@
 //! The cost of a command is limited, whatever its arguments are.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
+use std::collections::BTreeSet;
+
 use millstream_streams::limits::*;
 use millstream_streams::*;
 
@@ -52,6 +54,18 @@ impl Log {
         };
         let Reply::Delivered(mut delivered) = self.run(read) else { panic!("not delivered") };
         (delivered.streams.remove(0).ids, delivered.more)
+    }
+
+    /// Reads until nothing more comes.
+    fn read_all(&mut self) -> Vec<EntryId> {
+        let mut all = Vec::new();
+        loop {
+            let (ids, more) = self.read();
+            if ids.is_empty() && !more {
+                return all;
+            }
+            all.extend(ids);
+        }
     }
 
     fn info(&self) -> PolicyInfo {
@@ -211,32 +225,35 @@ fn retention_goes_on_where_one_command_ended() {
 }
 
 #[test]
-fn a_blocked_key_holds_back_a_limited_number_of_entries_and_then_drains_in_order() {
-    let entries = HELD_ENTRIES_MAX + 2_000;
-    let mut log = Log::with(entries);
-    log.create_group(Policy { ordering_key: Some(b"n".to_vec()), ..Policy::default() });
-    let (mut ids, mut more) = log.read();
-    let mut held = 0;
-    while more {
-        assert!((1..=WORK_MAX / HOLD_WORK).contains(&(log.info().held - held)), "one read does limited work");
-        held = log.info().held;
-        let (others, has_more) = log.read();
-        assert_eq!(others, []);
-        more = has_more;
+fn blocked_keys_hold_back_a_limited_number_of_entries_and_then_drain_in_order() {
+    // So few entries of one key are never deferred.
+    const PER_KEY: u64 = PARTITION_ENTRIES_MIN;
+    let entries = HELD_ENTRIES_MAX * PER_KEY / (PER_KEY - 1) + 2_000;
+    let mut log = Log::with(0);
+    for n in 0..entries {
+        let fields = Fields::from_pairs([("key", (n / PER_KEY).to_string())]).unwrap();
+        log.run(Append { fields, ..append(None) });
     }
-    assert_eq!((log.info().in_flight, log.info().held), (1, HELD_ENTRIES_MAX));
+    log.create_group(Policy { ordering_key: Some(b"key".to_vec()), ..Policy::default() });
+    let mut in_flight = log.read_all();
+    assert_eq!(log.info().held, HELD_ENTRIES_MAX);
     let availability = log.state.availability(&orders(), &billing(), &ConsumerName::new("alice").unwrap());
     assert_eq!(
         availability,
         Ok(Availability::Nothing { may_claim: true }),
         "readers wait instead of writing to the log"
     );
-    for ms in 1..=entries {
-        assert_eq!(ids, [EntryId::new(ms, 0)]);
-        log.run(Ack { stream: orders(), group: billing(), ids });
-        ids = log.read().0;
+    let mut finished = BTreeSet::new();
+    while !in_flight.is_empty() {
+        let is_next_of_its_key = |id: &EntryId| (id.ms - 1).is_multiple_of(PER_KEY) || finished.contains(&(id.ms - 1));
+        assert!(in_flight.iter().all(is_next_of_its_key));
+        finished.extend(in_flight.iter().map(|id| id.ms));
+        for ids in in_flight.chunks(1_000) {
+            log.run(Ack { stream: orders(), group: billing(), ids: ids.to_vec() });
+        }
+        in_flight = log.read_all();
     }
-    assert_eq!((ids, log.info().held), (Vec::new(), 0));
+    assert_eq!((finished.len() as u64, log.info().held), (entries, 0));
 }
 
 #[test]

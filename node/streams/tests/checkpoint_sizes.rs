@@ -7,7 +7,7 @@ use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use crate::support::{Store, redis_command, upgrade};
+use crate::support::{Store, redis_command};
 
 /// The bounds in the documentation of [`State::checkpoint_bytes`].
 const FACTOR: u64 = 4;
@@ -92,7 +92,6 @@ fn words(numbers: impl Iterator<Item = usize>, word: impl Fn(usize) -> String) -
 /// A state with much of every kind, all of it stored.
 fn large_state() -> Replica {
     let mut replica = Replica::default();
-    replica.apply(None, upgrade()).unwrap();
     replica.run("SETRANGE string 500000 x");
     replica.run(&format!("RPUSH list {}", words(0..2_000, |n| format!("{n}{}", text(200)))));
     replica.run(&format!("HSET hash {}", words(0..5_000, |n| format!("{n} {}", text(60)))));
@@ -289,5 +288,5 @@ fn random_commands() {
         kinds.append(&mut replica.kinds);
     }
     // All kinds except those of nodes, users and garbage collection.
-    assert_eq!(kinds, BTreeSet::from([1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17, 21, 22, 23, 240]));
+    assert_eq!(kinds, BTreeSet::from([1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17, 21, 22, 23, 26, 34, 240]));
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use millstream_streams::*;
 use millstream_streams_model::Model;
 
-use crate::support::{Store, redis_command, upgrade};
+use crate::support::{Store, redis_command};
 
 /// The stream `s` with the group `g`. The ids of its entries are 1-0, 2-0 and so on.
 #[derive(Default)]
@@ -34,22 +34,27 @@ impl Blocks for CountedStore<'_> {
 }
 
 impl Jobs {
-    /// With the rules of 0.4.0.
     pub(crate) fn new(policy: &str) -> Jobs {
-        Jobs::start(upgrade(), policy, None)
-    }
-
-    pub(crate) fn newest(policy: &str) -> Jobs {
         Jobs::checked_by(None, policy)
     }
 
     pub(crate) fn checked_by(model: Option<Model>, policy: &str) -> Jobs {
-        Jobs::start(WriteValues::switch_to(Rules::NEWEST).into(), policy, model)
+        Jobs::start(Jobs { model, ..Jobs::default() }, policy)
     }
 
-    fn start(upgrade: Command, policy: &str, model: Option<Model>) -> Jobs {
-        let mut jobs = Jobs { now_ms: 1_800_000_000_000, model, ..Jobs::default() };
-        jobs.apply(upgrade).outcome.unwrap();
+    /// For the data that an earlier release leaves to this one.
+    pub(crate) fn following(rules: Rules, policy: &str) -> Jobs {
+        let mut jobs = Jobs { state: State::before_first_entry(), ..Jobs::default() };
+        jobs.apply(WriteValues::switch_to(rules).into()).outcome.unwrap();
+        Jobs::start(jobs, policy)
+    }
+
+    pub(crate) fn finish_upgrade(&mut self) {
+        self.apply(FinishUpgrade { version: levels::Version::NEWEST }.into()).outcome.unwrap();
+    }
+
+    fn start(mut jobs: Jobs, policy: &str) -> Jobs {
+        jobs.now_ms = 1_800_000_000_000;
         jobs.run("XGROUP CREATE s g 0 MKSTREAM");
         jobs.run(&format!("XGROUP POLICY s g {policy}"));
         jobs

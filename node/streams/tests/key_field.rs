@@ -105,7 +105,7 @@ fn the_index_follows_appends_deletions_trims_and_restarts() {
             }
         }
         // A replica without checkpoints has the same rows.
-        let mut other = State::new();
+        let mut other = State::before_first_entry();
         for (proposal, index) in node.log.iter().zip(1..) {
             other.apply(index, &proposal.encode(), &NoBlocks, false).unwrap();
         }
@@ -298,7 +298,6 @@ fn offloaded_entries_stay_in_the_index() {
 #[test]
 fn the_rows_of_a_snapshot_lack_deleted_entries() {
     let mut node = Node::new();
-    node.apply(FinishUpgrade { version: levels::Version::V0_7 }.into());
     node.run("XADD s 1 f trimmed; XADD s 2 f kept; XADD s 3 f deleted; XADD s 4 f last");
     restart(&mut node);
     node.run("XDEL s 3; XTRIM s MAXLEN 2");

@@ -1,4 +1,4 @@
-//! The rules of policies of 0.4.0, with Redis requests and a simulated clock.
+//! The rules of policies, with Redis requests and a simulated clock.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 use std::collections::BTreeSet;
@@ -57,10 +57,9 @@ fn a_late_release_ends_neither_a_backoff_nor_another_delivery() {
     assert!(!release(&mut jobs, Some("slow")) && jobs.info().in_backoff == 1);
     jobs.wait(100);
     assert_eq!(jobs.read("second", 1), [1]);
-    assert!(!release(&mut jobs, Some("slow")) && !release(&mut jobs, None));
-    assert!(release(&mut jobs, Some("second")));
+    assert!(!release(&mut jobs, Some("slow")) && release(&mut jobs, Some("second")));
 
-    jobs.apply(WriteValues::switch_to(Rules::V0_5).into()).outcome.unwrap();
+    // A release without a sender may be that of the present consumer.
     jobs.restart();
     assert_eq!(jobs.read("slow", 1), [1]);
     jobs.wait(150);
@@ -88,7 +87,10 @@ fn a_trim_leaves_the_fields_of_pending_entries_to_the_group() {
         );
         jobs.run("XFAIL s g ada down 1-0");
         jobs.wait(DELIVERY_INTERVAL_MS);
-        assert_eq!((jobs.dead_letters(), jobs.read("ada", 1)), (vec![(1, 1, "down".to_owned())], vec![2]), "{trim}");
+        assert_eq!(jobs.dead_letters(), [(1, 1, "down".to_owned())], "{trim}");
+        // The entries that waited for the key were unread, so they are gone.
+        jobs.run("XADD s 5 key a");
+        assert_eq!(jobs.drain(9).into_iter().filter(|id| *id != 4).collect::<Vec<_>>(), [5], "{trim}");
     }
 }
 
@@ -96,16 +98,20 @@ fn a_trim_leaves_the_fields_of_pending_entries_to_the_group() {
 fn entries_beyond_the_limit_of_kept_fields_do_not_delay_their_key() {
     let mut jobs = Jobs::new("DEADLETTER dead ORDERBY key");
     let kept = (REDRIVEN_BYTES_MAX >> 20) - 1;
-    jobs.add(kept + 20, &format!("key a filler {}", "x".repeat((1 << 20) - 100)));
-    jobs.add(1, "key a");
-    assert_eq!(jobs.read("ada", 2), [1]);
-    jobs.run("XTRIM s MAXLEN 1");
-    for done in 1..kept {
-        jobs.ack(&[done]);
-        assert_eq!(jobs.read("ada", 1), [done + 1]);
+    let filler = "x".repeat((1 << 20) - 100);
+    for key in 1..=kept + 20 {
+        jobs.add(1, &format!("key {key} filler {filler}"));
     }
-    jobs.ack(&[kept]);
-    assert_eq!((jobs.read("ada", 1), jobs.info().dead), (vec![kept + 21], 20));
+    jobs.add(1, &format!("key {}", kept + 20));
+    for id in 1..=kept + 20 {
+        assert_eq!(jobs.read("ada", 1), [id]);
+    }
+    jobs.run("XTRIM s MAXLEN 1");
+    for id in 1..=kept + 20 {
+        jobs.run(&format!("XFAIL s g ada down {id}"));
+    }
+    assert_eq!(jobs.drain(1), Vec::from_iter((1..=kept).chain([kept + 21])));
+    assert_eq!(jobs.info().dead, 20);
 }
 
 #[test]
@@ -115,9 +121,8 @@ fn the_backlog_of_one_key_does_not_stop_the_others() {
     jobs.add(1, "key other");
     assert_eq!([jobs.read("ada", 10), jobs.read("bob", 10)], [[1], [102_001]]);
     let deferred = 102_000 - 1 - LOOKAHEAD_MAX;
-    assert_eq!((jobs.info().held, jobs.info().deferred, jobs.lag()), (LOOKAHEAD_MAX, Some(deferred), Some(deferred)));
+    assert_eq!((jobs.info().held, jobs.info().deferred, jobs.lag()), (LOOKAHEAD_MAX, Some(deferred), Some(101_999)));
     assert_eq!(jobs.run("XTRIM s MAXLEN 0 ACKED"), Trimmed { trimmed: 0 }.into());
-    assert!(jobs.refusal("XGROUP POLICY s g NONE").contains("cannot be removed"));
     jobs.restart();
     for done in 1..3_000 {
         jobs.ack(&[done]);

@@ -15,12 +15,6 @@ struct Replica {
 }
 
 impl Replica {
-    fn upgraded() -> Replica {
-        let mut replica = Replica::default();
-        replica.apply(None, WriteValues::switch_to(Rules::V0_5).into());
-        replica
-    }
-
     fn apply(&mut self, request: Option<RequestId>, command: Command) -> Applied {
         let users_at = self.state.users_changed_at();
         let proposal = Proposal { at_ms: self.now_ms, request, command, bytes_max: 0, users_at };
@@ -39,14 +33,9 @@ impl Replica {
 }
 
 #[test]
-fn earlier_rules_take_a_key_for_an_unknown_session() {
-    assert_eq!(Replica::default().send(1, "XADD s * f v").outcome, Err(Refusal::SessionNotFound { session: 1 << 63 }));
-}
-
-#[test]
 fn no_key_is_forgotten_early() {
     const STEP_MS: u64 = 500;
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     let mut outcomes = Vec::new();
     for key in 0..1_000 {
         replica.now_ms = key * STEP_MS;
@@ -64,7 +53,7 @@ fn no_key_is_forgotten_early() {
 #[test]
 fn the_timer_deletes_the_keys_of_an_idle_cluster() {
     for restarts in [false, true] {
-        let mut replica = Replica::upgraded();
+        let mut replica = Replica::default();
         let rows = replica.state.all_rows(&replica.store).unwrap().len();
         // More than one firing deletes.
         (0..13_000).for_each(|key| drop(replica.send(key, "XDEL s 1")));
@@ -85,7 +74,7 @@ fn the_timer_deletes_the_keys_of_an_idle_cluster() {
 
 #[test]
 fn at_the_limit_only_new_keys_are_refused_until_others_expire() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     replica.send(0, "SETRANGE large 1048575 x");
     let keys = REQUEST_KEYS_BYTES_MAX >> 20;
     (1..=keys).for_each(|key| assert!(replica.send(key, "GETEX large PERSIST").outcome.is_ok()));
@@ -99,7 +88,6 @@ fn at_the_limit_only_new_keys_are_refused_until_others_expire() {
 #[test]
 fn one_user_leaves_memory_for_the_others() {
     let mut replica = Replica::default();
-    replica.apply(None, WriteValues::switch_to(Rules::V0_6).into());
     let limit = WriteValues::internal(Vec::new(), KeyWrite::SetLimits(vec![(ClusterLimit::RequestKeys, 10_000_000)]));
     replica.apply(None, limit.into());
     replica.apply(None, redis_command(0, "SETRANGE large 99999 x"));
@@ -135,11 +123,8 @@ fn one_user_leaves_memory_for_the_others() {
 
 #[test]
 fn a_batch_that_a_full_stream_has_refused_completely_is_not_kept() {
-    for (rules, other, is_kept) in
-        [(Rules::V0_6, "XLEN s", false), (Rules::V0_6, "XADD other * f v", true), (Rules::V0_5, "XLEN s", true)]
-    {
+    for (other, is_kept) in [("XLEN s", false), ("XADD other * f v", true)] {
         let mut replica = Replica::default();
-        replica.apply(None, WriteValues::switch_to(rules).into());
         for request in ["XADD s 1 f v", "XCAPACITY s MAXLEN 1"] {
             replica.apply(None, redis_command(0, request)).outcome.unwrap();
         }
@@ -154,38 +139,30 @@ fn a_batch_that_a_full_stream_has_refused_completely_is_not_kept() {
 
 #[test]
 fn a_repetition_may_belong_to_another_trace() {
-    for (rules, is_same) in [(Rules::V0_6, false), (Rules::V0_7, true)] {
-        let mut replica = Replica::upgraded();
-        replica.apply(None, WriteValues::switch_to(rules).into());
-        replica.send(1, "XADD s * f v traceparent 1").outcome.unwrap();
-        assert_eq!(replica.send(1, "XADD s * f v traceparent 2 tracestate 3").repeated, is_same);
-        assert_eq!(replica.send(1, "XADD s * f v").repeated, is_same);
-        assert_eq!(replica.send(1, "XADD s * f w traceparent 1").outcome, Err(Refusal::SequenceReused { sequence: 0 }));
-    }
+    let mut replica = Replica::default();
+    replica.send(1, "XADD s * f v traceparent 1").outcome.unwrap();
+    assert!(replica.send(1, "XADD s * f v traceparent 2 tracestate 3").repeated);
+    assert!(replica.send(1, "XADD s * f v").repeated);
+    assert_eq!(replica.send(1, "XADD s * f w traceparent 1").outcome, Err(Refusal::SequenceReused { sequence: 0 }));
 }
 
 #[test]
-fn a_traced_request_can_be_repeated_across_the_switch_of_the_rules() {
-    let mut replica = Replica::upgraded();
+fn a_traced_request_can_be_repeated_across_an_upgrade() {
+    let mut replica = Replica { state: State::before_first_entry(), ..Replica::default() };
+    replica.apply(None, WriteValues::switch_to(Rules::V0_6).into());
     replica.send(1, "XADD s * f v traceparent 1").outcome.unwrap();
-    replica.apply(None, WriteValues::switch_to(Rules::V0_7).into());
+    replica.apply(None, FinishUpgrade { version: levels::Version::V0_7 }.into());
     assert!(replica.send(1, "XADD s * f v traceparent 1").repeated);
 }
 
 #[test]
-fn only_the_rules_of_0_6_record_a_refusal_at_maxmemory() {
-    for (rules, is_kept) in [(Rules::V0_6, true), (Rules::V0_7, false)] {
-        let mut replica = Replica::upgraded();
-        replica.apply(None, WriteValues::switch_to(rules).into());
-        replica
-            .apply(None, WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(1 << 20)).into())
-            .outcome
-            .unwrap();
-        replica.apply(None, redis_command(0, "SETRANGE large 2000000 x")).outcome.unwrap();
-        assert_eq!(replica.send(1, "SET a b").outcome, Err(Refusal::OutOfMemory));
-        replica.apply(None, redis_command(0, "DEL large"));
-        assert_eq!(replica.send(1, "SET a b").outcome.is_err(), is_kept);
-    }
+fn a_refusal_at_maxmemory_is_not_recorded() {
+    let mut replica = Replica::default();
+    replica.apply(None, WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(1 << 20)).into()).outcome.unwrap();
+    replica.apply(None, redis_command(0, "SETRANGE large 2000000 x")).outcome.unwrap();
+    assert_eq!(replica.send(1, "SET a b").outcome, Err(Refusal::OutOfMemory));
+    replica.apply(None, redis_command(0, "DEL large"));
+    assert!(replica.send(1, "SET a b").outcome.is_ok());
 }
 
 #[test]
@@ -199,7 +176,6 @@ fn a_declaration_is_the_same_request_with_any_write_rate() {
     for first in [plain.clone(), declared(5_000)] {
         for has_key in [false, true] {
             let mut replica = Replica::default();
-            replica.apply(None, WriteValues::switch_to(Rules::NEWEST).into());
             replica.apply(None, OpenSession::default().into());
             let in_session = RequestId { session: replica.state.applied_index(), sequence: 1, completed_below: 1 };
             let request = Some(if has_key { RequestId::for_key(7) } else { in_session });

@@ -86,7 +86,7 @@ fn only_the_tokens_in_the_backup_stay_valid() {
         STREAMS.map(|stream| replica.deliver(stream))
     };
     let (of_old, of_first, of_second) = (deliver(&mut old), deliver(&mut first), deliver(&mut second));
-    assert_eq!((of_old, of_first, of_second), ([1, 0, 0], [RESTORED_AT; 3], [RESTORED_AT + 1_000; 3]));
+    assert_eq!((of_old, of_first, of_second), ([1; 3], [RESTORED_AT; 3], [RESTORED_AT + 1_000; 3]));
     for (tokens, is_valid) in [(of_old, false), (of_first, false), (of_second, true)] {
         for (stream, token) in STREAMS.into_iter().zip(tokens) {
             assert_eq!(second.acknowledge(stream, 2, token), is_valid, "{stream} {token}");

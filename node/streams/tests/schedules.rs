@@ -198,7 +198,7 @@ fn a_trigger_does_not_hide_the_unfinished_entry_of_a_tick() {
 
 #[test]
 fn a_tick_into_a_full_stream_is_skipped() {
-    let mut jobs = Jobs::newest("LEASE 1000");
+    let mut jobs = Jobs::new("LEASE 1000");
     jobs.run("XCAPACITY s MAXLEN 2");
     jobs.run("XSCHEDULE REPEAT s report EVERY 1000 a 1");
     jobs.wait(5_000);
@@ -210,7 +210,7 @@ fn a_tick_into_a_full_stream_is_skipped() {
 
 #[test]
 fn many_schedules_fire_in_steps_and_share_their_times() {
-    let (mut jobs, count) = (Jobs::newest("LEASE 1000"), FIRED_ENTRIES_MAX + 100);
+    let (mut jobs, count) = (Jobs::new("LEASE 1000"), FIRED_ENTRIES_MAX + 100);
     let Command::SetRecurring(set) = redis_command(0, "XSCHEDULE REPEAT s n CRON @hourly a 1") else { panic!() };
     for number in 0..count {
         jobs.apply(SetRecurring { name: number.to_string().parse().unwrap(), ..set.clone() }.into()).outcome.unwrap();
@@ -290,7 +290,7 @@ fn resuming_has_its_own_permission() {
 
 #[test]
 fn the_fields_of_a_tick_are_reserved() {
-    let refusal = Jobs::newest("LEASE 1000").refusal("XSCHEDULE REPEAT s report EVERY 1000 schedule-planned 1");
+    let refusal = Jobs::new("LEASE 1000").refusal("XSCHEDULE REPEAT s report EVERY 1000 schedule-planned 1");
     assert!(refusal.contains("must not have schedule-planned"), "{refusal}");
 }
 
@@ -304,7 +304,7 @@ fn a_held_cluster_can_stop_a_schedule_before_it_catches_up() {
 
 #[test]
 fn watch_notices_the_changes_of_a_recurring_schedule() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     for (request, is_noticed) in [
         ("REPEAT s report EVERY 1000 a 1", true),
         ("REPEAT s report EVERY 1000 a 1", false),

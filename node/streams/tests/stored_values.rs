@@ -8,7 +8,7 @@ use millstream_streams::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use crate::support::{Store, redis_command, upgrade};
+use crate::support::{Store, redis_command};
 
 #[derive(Default)]
 struct Replica {
@@ -17,12 +17,6 @@ struct Replica {
 }
 
 impl Replica {
-    fn upgraded() -> Self {
-        let mut replica = Self::default();
-        replica.apply(0, upgrade()).unwrap();
-        replica
-    }
-
     fn apply(&mut self, at_ms: u64, command: Command) -> Outcome {
         let proposal = Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 }.encode();
         self.state.apply(self.state.applied_index() + 1, &proposal, &self.store, false).unwrap().outcome
@@ -131,7 +125,7 @@ impl Random {
 /// A change of a stream first takes its rows for the running checkpoint.
 #[test]
 fn a_clone_that_changes_a_stream_during_a_checkpoint_keeps_its_rows() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     replica.apply(0, redis_command(0, "XADD s 1 f v")).unwrap();
     replica.state.begin_freeze();
     replica.apply_to_clone(1, redis_command(0, "XADD s 2 f v")).unwrap();
@@ -146,14 +140,15 @@ fn a_clone_that_changes_a_stream_during_a_checkpoint_keeps_its_rows() {
 fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
     for seed in 0..8 {
         let random = &mut Random::new(seed);
-        let [mut plain, mut leader, mut restarted] = std::array::from_fn(|_| Replica::default());
+        let [mut plain, mut leader, mut restarted] =
+            std::array::from_fn(|_| Replica { state: State::before_first_entry(), store: Store::default() });
         let mut frozen_rows = None;
         for at_ms in (0..4_000).step_by(5) {
             let due = plain.state.timers().filter(|(ms, _)| *ms <= at_ms).map(|(_, timer)| timer.clone());
             let fire = FireTimers::new(due.collect());
             let command = match random.below(10) {
-                // Before, in the middle of, and long after the first commands.
-                _ if at_ms == 600 * u64::from(seed) => upgrade(),
+                // Values from before the upgrade have another layout.
+                _ if at_ms == 300 * u64::from(seed) => FinishUpgrade { version: levels::Version::NEWEST }.into(),
                 0 if !fire.timers.is_empty() => fire.into(),
                 1 => {
                     let operations = (0..4).map(|_| random.command()).filter(Command::is_operation).collect();
@@ -200,7 +195,7 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
 
 #[test]
 fn a_large_list_equals_a_deque() {
-    let (random, mut replica, mut expected) = (&mut Random::new(1), Replica::upgraded(), VecDeque::new());
+    let (random, mut replica, mut expected) = (&mut Random::new(1), Replica::default(), VecDeque::new());
     for step in 0..1_500 {
         let (name, rank) = (random.name(), random.below(expected.len() + 1));
         match random.below(10) {
@@ -223,7 +218,7 @@ fn a_large_list_equals_a_deque() {
 
 #[test]
 fn a_large_string_equals_a_vector() {
-    let (random, mut replica, mut expected) = (&mut Random::new(4), Replica::upgraded(), String::new());
+    let (random, mut replica, mut expected) = (&mut Random::new(4), Replica::default(), String::new());
     for step in 0..600 {
         let (name, offset) = (random.name(), random.below(expected.len() + 9_000));
         if random.below(2) == 0 {
@@ -247,7 +242,7 @@ fn a_large_string_equals_a_vector() {
 
 #[test]
 fn a_large_sorted_set_equals_a_sorted_map() {
-    let (random, mut replica, mut scores) = (&mut Random::new(2), Replica::upgraded(), BTreeMap::new());
+    let (random, mut replica, mut scores) = (&mut Random::new(2), Replica::default(), BTreeMap::new());
     for step in 0..1_500 {
         let (name, score) = (random.name(), random.below(60));
         match random.below(10) {
@@ -274,7 +269,7 @@ fn a_large_sorted_set_equals_a_sorted_map() {
 #[test]
 fn a_scan_returns_every_name_that_stays() {
     for (add, remove, scan) in [("SADD s {}", "SREM s {}", "SSCAN s"), ("SET {} 1", "GETDEL {}", "SCAN")] {
-        let (random, mut replica) = (&mut Random::new(3), Replica::upgraded());
+        let (random, mut replica) = (&mut Random::new(3), Replica::default());
         let mut missing: BTreeSet<_> = (0..500).map(|number| format!("n{number}")).collect();
         missing.iter().for_each(|name| drop(replica.run(&add.replace("{}", name))));
         let (mut cursor, mut calls) = ("0".to_owned(), 0);
@@ -294,17 +289,17 @@ fn a_scan_returns_every_name_that_stays() {
 
 #[test]
 fn a_checkpoint_writes_only_the_changed_pages() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     (0..10_000).for_each(|number| drop(replica.run(&format!("HSET h field{number} value"))));
     assert!(150 < replica.store.checkpoint(&mut replica.state).0);
     replica.run("HSET h field5 other");
-    // The meta row, the head and one page.
-    assert_eq!(replica.store.checkpoint(&mut replica.state), (3, 0));
+    // The meta row with the rules and the version, the head and one page.
+    assert_eq!(replica.store.checkpoint(&mut replica.state), (5, 0));
 }
 
 #[test]
 fn the_limit_on_memory_refuses_only_commands_that_add_values() {
-    let mut replica = Replica::upgraded();
+    let mut replica = Replica::default();
     replica.run(&format!("RPUSH l a {}", "x".repeat(2_000)));
     replica.apply(0, WriteValues::internal(Vec::new(), values::KeyWrite::SetMemoryLimit(1_000)).into()).unwrap();
     replica.restart();

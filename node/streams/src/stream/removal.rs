@@ -340,7 +340,6 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::TRIM_SCAN_MAX;
     use crate::stream::group::Group;
     use crate::*;
 
@@ -517,27 +516,6 @@ mod tests {
             assert_eq!(before < story.last_change_index(), trimmed > 0, "{policy:?}");
             let counters = *story.state.keyspace.stream(&story.stream).unwrap().entries.counters();
             assert_eq!(counters.max_deleted_id, EntryId::MIN, "{policy:?}");
-        }
-    }
-
-    /// The limit ensures that one stuck consumer does not make every append slow.
-    #[test]
-    fn a_trim_skips_a_limited_number_of_referenced_entries() {
-        // The last entry is the only one that is not pending, and the group has read it.
-        for (pending, trimmed) in [(TRIM_SCAN_MAX - 1, 1), (TRIM_SCAN_MAX, 0)] {
-            let mut story = Story::new(pending + 1, &[("a", pending as u32, &[])]);
-            let (stream, group) = (story.stream.clone(), GroupName::new("a").unwrap());
-            story.apply(SetGroupPosition { stream, group, position: GroupPosition::End, entries_read: None });
-            let threshold = TrimThreshold::MaxLength(0);
-            let policy = TrimPolicy {
-                threshold,
-                approximate: false,
-                limit: None,
-                references: References::Acked,
-                node_size: None,
-            };
-            let stream = story.stream.clone();
-            assert_eq!(story.apply(Trim { stream, policy }), Trimmed { trimmed }.into());
         }
     }
 }

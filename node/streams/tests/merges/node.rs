@@ -34,7 +34,9 @@ impl Scripts for Script<'_> {
 
 impl Node {
     pub(crate) fn new() -> Node {
-        Node::following(Rules::NEWEST)
+        let mut node = Node::empty();
+        node.apply(FinishUpgrade { version: levels::Version::NEWEST }.into()).outcome.unwrap();
+        node
     }
 
     pub(crate) fn empty() -> Node {

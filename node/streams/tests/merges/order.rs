@@ -1,7 +1,5 @@
 //! Merges into groups that have waiting and deferred entries.
 
-use millstream_streams::Rules;
-
 use super::ids;
 use super::node::Node;
 use crate::model::random::Random;
@@ -40,13 +38,6 @@ fn restored_entries_come_before_the_entry_that_has_inherited_their_ordering_key(
         node.run("XACK s g 1");
         assert_eq!(drain(&mut node, 10), Vec::from_iter(2..=10));
     }
-}
-
-#[test]
-fn earlier_rules_refuse_a_merge_that_would_break_the_order() {
-    let mut node = queue(Node::following(Rules::V0_5), "ORDERBY k", [7; 10]);
-    let mistake = node.run("XREADGROUP GROUP g c COUNT 10 STREAMS s >; XTRIM s MINID 6").index;
-    assert!(node.undo(mistake).unwrap_err().contains("when all members run 0.6.0"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn the_lag_counts_each_entry_that_no_consumer_has_received() {
     for policy in
         ["FAIRBY tenant", "PRIORITY key", "RATE 9 1 RATEBY tenant", "ORDERBY key", "ORDERBY key FAIRBY tenant"]
     {
-        let mut jobs = Jobs::newest(policy);
+        let mut jobs = Jobs::new(policy);
         jobs.add_each(5_000, |n| (n % 20, n / 2_000));
         let ids = jobs.read("ada", 2);
         jobs.ack(&ids[..1]);
@@ -24,7 +24,7 @@ fn the_lag_counts_each_entry_that_no_consumer_has_received() {
 fn a_new_tenant_is_served_within_300_deliveries() {
     let backlog = setting("MILLSTREAM_BACKLOG").unwrap_or(110_000);
     for (tenants, run) in [(1, 1), (1_000, 1), (1_000, backlog / 1_000)] {
-        let mut jobs = Jobs::newest("NONE");
+        let mut jobs = Jobs::new("NONE");
         jobs.add_each(backlog, |n| (n / run % tenants, n));
         let filled = jobs.state.clone();
         for policy in ["FAIRBY tenant", "FAIRBY tenant ORDERBY key"] {
@@ -53,7 +53,7 @@ fn tenants_with_too_many_keys_lose_no_entry_and_keep_the_order_of_each_key() {
     // A third of the entries has one of two keys, so that ranges of keys lie before the range of their tenant.
     let of = |n: u64| (n % 1_300, n % 1_300 + 10_000 * if n.is_multiple_of(3) { n % 2 } else { n });
     for change in ["UPDATE UNSET FAIRBY", "NONE"] {
-        let mut jobs = Jobs::newest("FAIRBY tenant ORDERBY key LOOKAHEAD 2");
+        let mut jobs = Jobs::new("FAIRBY tenant ORDERBY key LOOKAHEAD 2");
         jobs.add_each(33_000, of);
         let mut all = Vec::new();
         while all.len() < 9_000 {
@@ -73,7 +73,7 @@ fn tenants_with_too_many_keys_lose_no_entry_and_keep_the_order_of_each_key() {
 
 #[test]
 fn a_removed_policy_leaves_its_backlog_and_its_retries_to_plain_reads() {
-    let mut jobs = Jobs::newest("ORDERBY key LOOKAHEAD 2 BACKOFF 9000 9000");
+    let mut jobs = Jobs::new("ORDERBY key LOOKAHEAD 2 BACKOFF 9000 9000");
     jobs.add(6, "key hot");
     jobs.add(1, "key other");
     assert_eq!(jobs.read("ada", 9), [1, 7]);
@@ -90,18 +90,18 @@ fn a_removed_policy_leaves_its_backlog_and_its_retries_to_plain_reads() {
 
 #[test]
 fn the_first_read_after_the_upgrade_moves_undelivered_entries_to_the_lag() {
-    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 10");
+    let mut jobs = Jobs::following(Rules::V0_4, "FAIRBY tenant LOOKAHEAD 10");
     jobs.add_each(100, |n| (n % 2, n));
     jobs.read("ada", 1);
     assert_eq!((jobs.lag(), jobs.report().pending), (Some(80), 20));
-    jobs.apply(WriteValues::switch_to(Rules::V0_5).into());
+    jobs.finish_upgrade();
     jobs.read("ada", 1);
     assert_eq!((jobs.lag(), jobs.report().pending, jobs.drain(7).len()), (Some(98), 2, 98));
 }
 
 #[test]
 fn a_group_keeps_few_segments_local_and_each_tenant_gets_its_turn() {
-    let mut jobs = Jobs::newest("FAIRBY tenant");
+    let mut jobs = Jobs::new("FAIRBY tenant");
     (0..20).for_each(|tenant| jobs.add(110, &format!("tenant {tenant} filler {}", "x".repeat(400))));
     let mut served = BTreeMap::new();
     for _ in 0..400 {
@@ -116,7 +116,7 @@ fn a_group_keeps_few_segments_local_and_each_tenant_gets_its_turn() {
 
 #[test]
 fn tenants_with_local_entries_continue_while_the_store_is_down() {
-    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 10");
+    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 10");
     jobs.add(1_000, "tenant old");
     let first = jobs.read("ada", 6);
     jobs.ack(&first);
@@ -133,7 +133,7 @@ fn tenants_with_local_entries_continue_while_the_store_is_down() {
 
 #[test]
 fn a_tenant_has_a_limited_number_of_entries_in_flight() {
-    let mut jobs = Jobs::newest("FAIRBY tenant TENANTINFLIGHT 2");
+    let mut jobs = Jobs::new("FAIRBY tenant TENANTINFLIGHT 2");
     jobs.add(9, "tenant slow");
     assert_eq!(jobs.read("ada", 9), [1, 2]);
     jobs.add(1, "tenant other");
@@ -149,12 +149,12 @@ fn a_tenant_has_a_limited_number_of_entries_in_flight() {
 #[test]
 fn a_group_that_was_moved_back_before_the_upgrade_delivers_each_entry_once() {
     for policy in ["ORDERBY key", "ORDERBY key FAIRBY tenant"] {
-        let mut jobs = Jobs::new(policy);
+        let mut jobs = Jobs::following(Rules::V0_4, policy);
         jobs.add(3, "key hot");
         assert_eq!(jobs.read("ada", 9), [1]);
         jobs.ack(&[1]);
         jobs.run("XGROUP SETID s g 1");
-        jobs.apply(WriteValues::switch_to(Rules::V0_5).into());
+        jobs.finish_upgrade();
         assert_eq!(jobs.read("ada", 9), [2]);
         jobs.restart();
         jobs.ack(&[2]);
@@ -170,7 +170,7 @@ fn a_copy_and_an_unchanged_position_keep_the_backlog() {
         (&["XGROUP SETID s g 7"], &[]),
         (&["XGROUP SETID s g $"], &[]),
     ] {
-        let mut jobs = Jobs::newest("ORDERBY key LOOKAHEAD 2");
+        let mut jobs = Jobs::new("ORDERBY key LOOKAHEAD 2");
         jobs.add(6, "key hot");
         jobs.add(1, "key other");
         assert_eq!(jobs.read("ada", 9), [1, 7]);
@@ -183,7 +183,7 @@ fn a_copy_and_an_unchanged_position_keep_the_backlog() {
 
 #[test]
 fn a_policy_stays_until_its_dead_letters_are_appended() {
-    let mut jobs = Jobs::newest("DEADLETTER dead");
+    let mut jobs = Jobs::new("DEADLETTER dead");
     jobs.add(1, "n 1");
     jobs.read("ada", 1);
     jobs.run("XNACK s g FATAL IDS 1 1");
@@ -196,7 +196,7 @@ fn a_policy_stays_until_its_dead_letters_are_appended() {
 #[test]
 fn a_corrected_field_for_tenants_applies_to_the_backlog() {
     for backlog in [500, 20_000] {
-        let mut jobs = Jobs::newest("RATE 1 60000 RATEBY tennant");
+        let mut jobs = Jobs::new("RATE 1 60000 RATEBY tennant");
         jobs.add_each(backlog, |n| (n.saturating_sub(backlog - 50), n));
         assert_eq!(jobs.drain(100), [1]);
         jobs.run("XGROUP POLICY s g UPDATE RATE 1 60000 RATEBY tenant");
@@ -222,7 +222,7 @@ fn the_lag_is_not_zero_while_a_wider_filter_finds_deferred_entries() {
 
 #[test]
 fn a_blocked_key_stops_no_other_one_after_a_priority_is_added() {
-    let mut jobs = Jobs::newest("ORDERBY key");
+    let mut jobs = Jobs::new("ORDERBY key");
     jobs.add_each(2_000, |_| (0, 0));
     assert_eq!(jobs.read("ada", 10), [1]);
     jobs.run("XGROUP POLICY s g UPDATE PRIORITY urgency");

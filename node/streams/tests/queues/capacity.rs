@@ -23,7 +23,7 @@ fn a_full_stream_refuses_entries_until_there_is_room() {
         ("MAXUNFINISHED 3", full(CapacityLimit::Unfinished, 3), "XACK s g 1"),
         ("MAXUNFINISHED 3", full(CapacityLimit::Unfinished, 3), "XDEL s 2"),
     ] {
-        let mut jobs = Jobs::newest("NONE");
+        let mut jobs = Jobs::new("NONE");
         jobs.run(&format!("XCAPACITY s {option}"));
         jobs.add(3, "n 1");
         jobs.restart();
@@ -42,7 +42,7 @@ fn a_full_stream_refuses_entries_until_there_is_room() {
 
 #[test]
 fn a_transaction_is_refused_as_a_whole_unless_it_makes_room() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XCAPACITY s MAXUNFINISHED 2");
     transaction(&mut jobs, &["XADD s 1 n 1", ADD, ADD, ADD]).unwrap();
     jobs.restart();
@@ -54,7 +54,7 @@ fn a_transaction_is_refused_as_a_whole_unless_it_makes_room() {
 
 #[test]
 fn dead_letters_and_due_entries_do_not_wait_for_room() {
-    let mut jobs = Jobs::newest("DEADLETTER dead");
+    let mut jobs = Jobs::new("DEADLETTER dead");
     for request in [
         "XADD dead * n 1",
         "XCAPACITY dead MAXLEN 1",
@@ -72,7 +72,7 @@ fn dead_letters_and_due_entries_do_not_wait_for_room() {
 
 #[test]
 fn no_trim_or_retention_leaves_a_stream_full_for_good() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.add(2, "n 1");
     jobs.run("XCAPACITY s MAXLEN 2");
     let refusal = jobs.retain(Retention { max_length: Some(2), ..Retention::default() }).unwrap_err();
@@ -85,7 +85,7 @@ fn no_trim_or_retention_leaves_a_stream_full_for_good() {
 
 #[test]
 fn a_stream_with_less_room_than_a_node_or_a_segment_does_not_stay_full() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XGROUP DESTROY s g");
     jobs.run("XCAPACITY s MAXLEN 1010");
     for _ in 0..2_000 {
@@ -98,7 +98,7 @@ fn a_stream_with_less_room_than_a_node_or_a_segment_does_not_stay_full() {
 
 #[test]
 fn a_cancellation_does_not_make_a_stream_look_full() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XCAPACITY s MAXUNFINISHED 10");
     jobs.add(10, "n 1");
     let finished = jobs.read("ada", 5);

@@ -17,7 +17,7 @@ fn finish(jobs: &mut Jobs, count: u32) -> Vec<u64> {
 #[test]
 fn no_number_of_changes_ends_fairness() {
     const GROUP_ROW: u8 = 5;
-    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 4");
+    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 4");
     jobs.add_each(1_500, |n| (n / 500, n % 5));
     let (mut all, mut head_bytes) = (Vec::new(), Vec::new());
     for change in 0..90 {
@@ -46,7 +46,7 @@ fn a_group_delivers_and_knows_its_lag_while_it_rebuilds() {
         "COPY s t; RENAME t s; XGROUP POLICY s g FAIRBY tenant LOOKAHEAD 10",
     ] {
         // One step reads about a quarter of these entries.
-        let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 10");
+        let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 10");
         (0..3).for_each(|tenant| jobs.add(BACKLOG / 3, &format!("tenant {tenant} filler {}", "x".repeat(4_000))));
         let mut all: Vec<_> = (0..9).flat_map(|_| finish(&mut jobs, 9)).collect();
         requests.split("; ").for_each(|request| drop(jobs.run(request)));
@@ -69,11 +69,10 @@ fn a_group_delivers_and_knows_its_lag_while_it_rebuilds() {
 fn the_backlog_of_each_release_is_delivered_once_and_in_order() {
     for rules in [Rules::V0_4, Rules::V0_5, Rules::V0_6] {
         for policy in ["FAIRBY tenant", "ORDERBY key", "ORDERBY key FAIRBY tenant"] {
-            let mut jobs = Jobs::new(&format!("{policy} LOOKAHEAD 2"));
-            jobs.apply(WriteValues::switch_to(rules).into());
+            let mut jobs = Jobs::following(rules, &format!("{policy} LOOKAHEAD 2"));
             jobs.add_each(90, |n| (n / 30, n / 30));
             let mut all: Vec<_> = (0..3).flat_map(|_| finish(&mut jobs, 5)).collect();
-            jobs.apply(FinishUpgrade { version: levels::Version::V0_7 }.into());
+            jobs.finish_upgrade();
             all.extend(finish(&mut jobs, 1));
             jobs.restart();
             assert_eq!(jobs.lag(), Some(90 - all.len() as u64), "{rules:?}, {policy}");
@@ -149,7 +148,7 @@ fn each_key_stays_in_order_and_complete_across_moves_and_changes() {
 
 #[test]
 fn a_group_that_loses_its_tenants_lets_few_entries_wait() {
-    let mut jobs = Jobs::newest("ORDERBY key FAIRBY tenant");
+    let mut jobs = Jobs::new("ORDERBY key FAIRBY tenant");
     jobs.add_each(60_000, |n| (0, n));
     (0..3).for_each(|_| drop(finish(&mut jobs, 1)));
     jobs.run("XGROUP POLICY s g UPDATE UNSET FAIRBY");
@@ -191,7 +190,7 @@ fn a_redriven_entry_that_is_trimmed_after_a_move_is_retried() {
 fn a_replay_omits_nothing_after_the_removal_of_the_policy_or_a_copy() {
     for change in ["XGROUP POLICY s g NONE", "COPY s t; RENAME t s"] {
         for (policy, reads) in [("ORDERBY key", 0), ("ORDERBY key", 1), ("ORDERBY key LOOKAHEAD 2", 1)] {
-            let mut jobs = Jobs::newest(policy);
+            let mut jobs = Jobs::new(policy);
             jobs.add(6, "key a");
             (1..5).for_each(|id| assert_eq!(finish(&mut jobs, 1), [id]));
             assert_eq!(jobs.read("ada", 1), [5]);

@@ -19,7 +19,7 @@ fn changes(jobs: &mut Jobs, request: &str) -> Vec<SettingChange> {
 
 #[test]
 fn a_new_stream_gets_each_setting_from_the_longest_pattern() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XDEFAULTS SET * RETENTION MAXLEN 10 CAPACITY MAXUNFINISHED 7 OFFLOAD KEEPBYTES 5");
     jobs.run("XDEFAULTS SET jobs:* RETENTION MAXLEN 20");
     jobs.run("XDEFAULTS SET jobs:audit RETENTION NONE");
@@ -42,7 +42,7 @@ fn a_new_stream_gets_each_setting_from_the_longest_pattern() {
 
 #[test]
 fn defaults_delete_neither_entries_before_the_first_group_nor_dead_letters() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 0 ACKED POLICY LEASE 100 MAXDELIVERIES 1 DEADLETTER *:dead");
     jobs.run("DEL s");
     jobs.add(1, "n 1");
@@ -57,7 +57,7 @@ fn defaults_delete_neither_entries_before_the_first_group_nor_dead_letters() {
 
 #[test]
 fn a_preview_lists_what_applying_changes() {
-    let mut jobs = Jobs::newest("LEASE 9000");
+    let mut jobs = Jobs::new("LEASE 9000");
     jobs.add(5, "n 1");
     jobs.read("ada", 1);
     (0..300).for_each(|n| drop(jobs.run(&format!("XGROUP CREATE s{n} g 0 MKSTREAM"))));
@@ -77,7 +77,7 @@ fn a_preview_lists_what_applying_changes() {
 
 #[test]
 fn invalid_defaults_are_refused() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     for (request, problem) in [
         ("SET * RETENTION MAXLEN 5 CAPACITY MAXLEN 5", "stays full"),
         ("SET * CAPACITY MAXBYTES 0", "at least 1"),
@@ -93,7 +93,7 @@ fn invalid_defaults_are_refused() {
 #[test]
 fn a_dead_letter_stream_is_known_by_its_name_and_a_source_is_not_mistaken_for_one() {
     for (template, dead) in [("*:dead", "s:dead"), ("spoiled", "spoiled")] {
-        let mut jobs = Jobs::newest("NONE");
+        let mut jobs = Jobs::new("NONE");
         jobs.run(&format!("XDEFAULTS SET s* RETENTION MAXLEN 5 POLICY DEADLETTER {template}"));
         jobs.run(&format!("XGROUP CREATE {dead} monitor $ MKSTREAM"));
         jobs.add(1, &format!("{} s", DEAD_LETTER_FIELDS[0]));
@@ -104,7 +104,7 @@ fn a_dead_letter_stream_is_known_by_its_name_and_a_source_is_not_mistaken_for_on
 
 #[test]
 fn a_capacity_is_applied_above_the_retention_of_another_pattern() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XDEFAULTS SET * RETENTION MAXLEN 10");
     jobs.run("XDEFAULTS SET s* CAPACITY MAXLEN 5");
     changes(&mut jobs, "APPLY *");
@@ -114,7 +114,7 @@ fn a_capacity_is_applied_above_the_retention_of_another_pattern() {
 
 #[test]
 fn the_first_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_a_reader_has_created() {
-    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    let mut jobs = Jobs::new("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
     jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 0");
     jobs.run("XGROUP CREATE s:failed monitor $ MKSTREAM");
     assert_eq!(max_length(&jobs, "s:failed"), Some(0));
@@ -127,7 +127,7 @@ fn the_first_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_a_
 
 #[test]
 fn a_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_was_empty_when_it_was_applied() {
-    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    let mut jobs = Jobs::new("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
     jobs.add(1, "n 1");
     assert_eq!(jobs.read("ada", 1), [1]);
     jobs.wait(9_000);
@@ -141,7 +141,7 @@ fn a_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_was_empty_
 
 #[test]
 fn a_dead_letter_leaves_a_retention_that_a_client_has_set() {
-    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    let mut jobs = Jobs::new("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
     jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 5");
     let configure = ConfigureStream {
         stream: "s:failed".parse().unwrap(),
@@ -160,7 +160,7 @@ fn a_dead_letter_leaves_a_retention_that_a_client_has_set() {
 
 #[test]
 fn a_dead_letter_leaves_a_retention_that_is_older_than_an_equal_default() {
-    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    let mut jobs = Jobs::new("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
     let configure = ConfigureStream {
         stream: "s:failed".parse().unwrap(),
         create_stream: true,

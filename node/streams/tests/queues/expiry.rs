@@ -75,7 +75,7 @@ fn expired_backlogs_keep_priorities_and_turns() {
 
 #[test]
 fn a_backlog_expires_in_steps_and_waits_for_the_dead_letter_stream() {
-    let mut jobs = Jobs::newest("DEADLETTER dead MAXWAIT 1000");
+    let mut jobs = Jobs::new("DEADLETTER dead MAXWAIT 1000");
     let backlog = WAITING_DEAD_LETTERS_MAX + 10_000;
     jobs.add_each(backlog, |_| (0, 0));
     jobs.run("XADD s * live 1");

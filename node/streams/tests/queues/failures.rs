@@ -6,7 +6,7 @@ use crate::support::redis_command;
 
 #[test]
 fn one_lost_batch_counts_once_for_the_circuit_breaker() {
-    let mut jobs = Jobs::newest("LEASE 100 BACKOFF 9000 9000 BREAKER 3 9000");
+    let mut jobs = Jobs::new("LEASE 100 BACKOFF 9000 9000 BREAKER 3 9000");
     jobs.add(150, "n 1");
     jobs.read("ada", 50);
     jobs.run("XGROUP DELCONSUMER s g ada");
@@ -20,7 +20,7 @@ fn one_lost_batch_counts_once_for_the_circuit_breaker() {
 #[test]
 fn a_changed_rate_limit_keeps_what_was_used() {
     for by in ["", " RATEBY tenant"] {
-        let mut jobs = Jobs::newest("NONE");
+        let mut jobs = Jobs::new("NONE");
         jobs.add(500, "tenant a");
         let delivered = [100, 90, 80, 120].map(|rate| {
             jobs.run(&format!("XGROUP POLICY s g RATE {rate} 3600000 BURST {rate}{by}"));
@@ -32,7 +32,7 @@ fn a_changed_rate_limit_keeps_what_was_used() {
 
 #[test]
 fn an_entry_that_matches_no_filter_gives_a_reader_nothing_to_do() {
-    let mut jobs = Jobs::newest("FILTER type EQ order");
+    let mut jobs = Jobs::new("FILTER type EQ order");
     jobs.read("ada", 1);
     jobs.add(3, "type other");
     let found = jobs.state.availability(&names().0, &names().1, &"ada".parse().unwrap());
@@ -47,7 +47,7 @@ fn an_entry_that_matches_no_filter_gives_a_reader_nothing_to_do() {
 
 #[test]
 fn a_claim_returns_a_suspect_alone() {
-    let mut jobs = Jobs::newest("LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead");
+    let mut jobs = Jobs::new("LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead");
     jobs.add(4, "n 1");
     for consumer in ["ada", "gone", "ada", "ada"] {
         jobs.read(consumer, 1);
@@ -224,7 +224,7 @@ fn a_worker_can_renew_all_its_entries_by_claims() {
 #[test]
 fn a_consumer_with_many_entries_is_deleted_in_steps() {
     for returns in [0, 1] {
-        let mut jobs = Jobs::newest("BREAKER 2 9000");
+        let mut jobs = Jobs::new("BREAKER 2 9000");
         jobs.add_each(12_000, |n| (0, n));
         (0..2).for_each(|_| drop(jobs.read("ada", 6_000)));
         assert_eq!(jobs.run("XGROUP DELCONSUMER s g ada"), ConsumerDeleted { pending: 12_000 }.into());

@@ -73,11 +73,10 @@ struct Cluster {
 
 impl Cluster {
     /// A work queue with a stored backlog. The tenant `small` has each third job.
-    fn new(rules: Rules, policy: &str, jobs: u64) -> Cluster {
+    fn new(policy: &str, jobs: u64) -> Cluster {
         let mut cluster =
             Cluster { leader: Replica::default(), follower: Replica::default(), now_ms: 1_800_000_000_000 };
         cluster.follower.blocks.keeps_outlines = true;
-        cluster.apply(WriteValues::switch_to(rules).into());
         cluster.run("XDEFAULTS SET s RETENTION MAXLEN 0 ACKED");
         cluster.run("XGROUP CREATE s g 0 MKSTREAM");
         cluster.run(&format!("XGROUP POLICY s g {policy}"));
@@ -160,7 +159,7 @@ fn fields_of(n: u64) -> Fields {
 #[test]
 fn a_follower_reads_no_body_while_the_backlog_outweighs_the_deleted_jobs() {
     for policy in ["FAIRBY tenant LOOKAHEAD 20", "FAIRBY tenant ORDERBY key FILTER n EXISTS LOOKAHEAD 20"] {
-        let mut cluster = Cluster::new(Rules::NEWEST, policy, 3 * RECENT_BODIES + 3_000);
+        let mut cluster = Cluster::new(policy, 3 * RECENT_BODIES + 3_000);
         cluster.look_ahead();
         let finished: usize = (0..10).map(|_| cluster.finish(100)).sum();
         let (reads, length) =
@@ -174,7 +173,7 @@ fn a_follower_reads_no_body_while_the_backlog_outweighs_the_deleted_jobs() {
 
 #[test]
 fn old_blocks_are_rewritten_when_most_of_the_stream_is_deleted() {
-    let mut cluster = Cluster::new(Rules::NEWEST, "FAIRBY tenant LOOKAHEAD 20", 3 * RECENT_BODIES + 3_000);
+    let mut cluster = Cluster::new("FAIRBY tenant LOOKAHEAD 20", 3 * RECENT_BODIES + 3_000);
     cluster.look_ahead();
     while 0 < cluster.finish(1_000) {
         cluster.checkpoint();
@@ -187,7 +186,7 @@ fn old_blocks_are_rewritten_when_most_of_the_stream_is_deleted() {
 #[test]
 fn an_old_block_is_rewritten_at_the_latest_when_a_quarter_is_left() {
     let jobs = 3 * (RECENT_BODIES + 10);
-    let mut cluster = Cluster::new(Rules::NEWEST, "FAIRBY tenant", 0);
+    let mut cluster = Cluster::new("FAIRBY tenant", 0);
     cluster.run("XADD s 1 tenant a");
     cluster.run(&format!("XADD s 2 tenant b body {}", "x".repeat(5_000)));
     cluster.run(&format!("XADD s 3 tenant c body {}", "x".repeat(5_000)));
@@ -206,21 +205,19 @@ fn an_old_block_is_rewritten_at_the_latest_when_a_quarter_is_left() {
 }
 
 #[test]
-fn the_rules_of_0_6_rewrite_each_block_that_is_mostly_deleted() {
-    for (rules, expected_version) in [(Rules::V0_6, RECENT_BODIES + 11), (Rules::V0_7, 1)] {
-        let mut cluster = Cluster::new(rules, "FAIRBY tenant", 3 * (RECENT_BODIES + 10));
-        // The first job of each tenant is in the first block.
-        assert_eq!([cluster.finish(1), cluster.finish(1)], [1, 1]);
-        cluster.checkpoint();
-        let mut bodies = cluster.leader.blocks.store.rows.keys().filter_map(RowKey::body_part);
-        let (first, _) = bodies.find(|(key, _)| key.first == EntryId::new(1, 0)).unwrap();
-        assert_eq!(first.version, expected_version);
-    }
+fn an_old_block_that_is_mostly_deleted_is_not_rewritten() {
+    let mut cluster = Cluster::new("FAIRBY tenant", 3 * (RECENT_BODIES + 10));
+    // The first job of each tenant is in the first block.
+    assert_eq!([cluster.finish(1), cluster.finish(1)], [1, 1]);
+    cluster.checkpoint();
+    let mut bodies = cluster.leader.blocks.store.rows.keys().filter_map(RowKey::body_part);
+    let (first, _) = bodies.find(|(key, _)| key.first == EntryId::new(1, 0)).unwrap();
+    assert_eq!(first.version, 1);
 }
 
 #[test]
 fn a_reply_has_its_entries_as_they_were_when_its_command_was_applied() {
-    let mut cluster = Cluster::new(Rules::NEWEST, "FAIRBY tenant", 30);
+    let mut cluster = Cluster::new("FAIRBY tenant", 30);
     cluster.look_ahead();
     let pending = cluster.run("XREADGROUP GROUP g c COUNT 6 STREAMS s >").outcome;
     let Ok(Reply::Delivered(Delivered { streams, .. })) = pending else { panic!() };

@@ -5,7 +5,7 @@ use crate::jobs::Jobs;
 #[test]
 fn acknowledged_entries_are_trimmed_behind_pending_ones() {
     for (request, times) in [("XTRIM s MAXLEN 0 ACKED", 1), ("XADD s ACKED MAXLEN 0 * a b", 12)] {
-        let mut jobs = Jobs::newest("NONE");
+        let mut jobs = Jobs::new("NONE");
         jobs.add_each(16_000, |n| (0, n));
         (0..2).for_each(|_| drop(jobs.read("dead", 5_500)));
         assert_eq!(jobs.drain(5_000).len(), 5_000);
@@ -15,24 +15,8 @@ fn acknowledged_entries_are_trimmed_behind_pending_ones() {
 }
 
 #[test]
-fn a_retention_of_0_5_continues_where_it_has_stopped_behind_deferred_entries() {
-    let mut jobs = Jobs::new("ORDERBY key");
-    jobs.apply(WriteValues::switch_to(Rules::V0_5).into());
-    jobs.add_each(105_000, |_| (0, 0));
-    jobs.add_each(500, |n| (0, n + 1));
-    assert_eq!((jobs.read("stuck", 1), jobs.drain(500).len()), (vec![1], 500));
-    jobs.retain(Retention { max_length: Some(0), references: References::Acked, ..Retention::default() }).unwrap();
-    jobs.wait(1_000);
-    assert_eq!(jobs.length("s"), 105_500);
-    jobs.restart();
-    jobs.ack(&[1]);
-    jobs.wait(1_000);
-    assert_eq!((jobs.length("s"), jobs.lag(), jobs.read("ada", 9)), (104_999, Some(104_999), vec![2]));
-}
-
-#[test]
 fn acknowledged_segments_are_trimmed_behind_those_with_deferred_entries() {
-    let mut jobs = Jobs::newest("ORDERBY key LOOKAHEAD 10");
+    let mut jobs = Jobs::new("ORDERBY key LOOKAHEAD 10");
     jobs.add_each(1_000, |n| (0, n * u64::from(300 <= n)));
     assert_eq!((jobs.read("stuck", 1), jobs.drain(500).len()), (vec![1], 700));
     jobs.offload();
@@ -43,7 +27,7 @@ fn acknowledged_segments_are_trimmed_behind_those_with_deferred_entries() {
 #[test]
 fn entries_that_are_trimmed_before_their_delivery_are_counted() {
     for (policy, lost) in [("NONE", 590), ("FAIRBY tenant LOOKAHEAD 9", 590), ("FILTER tenant EQ 0", 290)] {
-        let mut jobs = Jobs::newest(policy);
+        let mut jobs = Jobs::new(policy);
         jobs.add_each(1_000, |n| (n % 2, n));
         jobs.read("ada", 10);
         jobs.run("XTRIM s MAXLEN 995");
@@ -59,7 +43,7 @@ fn entries_that_are_trimmed_before_their_delivery_are_counted() {
 
 #[test]
 fn deferred_entries_in_deleted_segments_are_estimated() {
-    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 9");
+    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 9");
     jobs.add_each(1_000, |n| (n % 2, n));
     jobs.read("ada", 10);
     jobs.offload();
@@ -72,7 +56,7 @@ fn deferred_entries_in_deleted_segments_are_estimated() {
 
 #[test]
 fn the_estimate_of_deleted_deferred_entries_ignores_a_pause_of_the_producer() {
-    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 9");
+    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 9");
     jobs.add_each(1_000, |n| (n % 2, n));
     jobs.added += 86_400_000;
     jobs.add_each(4_000, |n| (n % 2, n));

@@ -30,7 +30,7 @@ fn finish(jobs: &mut Jobs, count: u32) -> (Vec<u64>, u64) {
 #[test]
 fn a_retention_reads_only_the_blocks_of_finished_jobs() {
     for policy in ["FAIRBY tenant", "ORDERBY key", "NONE"] {
-        let mut jobs = Jobs::newest(policy);
+        let mut jobs = Jobs::new(policy);
         jobs.retain(WORK_QUEUE).unwrap();
         jobs.add_each(12_000, unequal);
         // Pending entries, or all that a group looks at.
@@ -48,7 +48,7 @@ fn a_retention_reads_only_the_blocks_of_finished_jobs() {
 
 #[test]
 fn a_new_retention_examines_a_backlog_once_and_in_steps() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.add(2_000, &format!("filler {}", "x".repeat(3_900)));
     jobs.read("stuck", 1_999);
     let (last, _) = finish(&mut jobs, 1);
@@ -66,7 +66,7 @@ fn a_new_retention_examines_a_backlog_once_and_in_steps() {
 
 #[test]
 fn reads_that_share_a_log_entry_look_ahead_only_once() {
-    let mut jobs = Jobs::newest("FAIRBY tenant");
+    let mut jobs = Jobs::new("FAIRBY tenant");
     jobs.add(4_000, &format!("tenant a filler {}", "x".repeat(3_900)));
     jobs.restart();
     let requests = vec![redis_command(0, "XREADGROUP GROUP g ada COUNT 1 STREAMS s >"); 3];
@@ -82,7 +82,7 @@ fn reads_that_share_a_log_entry_look_ahead_only_once() {
 #[test]
 fn tenants_of_unequal_size_do_not_read_the_entries_of_others() {
     for policy in ["FAIRBY tenant LOOKAHEAD 8", "FAIRBY tenant ORDERBY key PRIORITY urgency LOOKAHEAD 8"] {
-        let mut jobs = Jobs::newest(policy);
+        let mut jobs = Jobs::new(policy);
         jobs.add_each(20_000, unequal);
         let (mut all, _) = finish(&mut jobs, 1);
         while all.len() < 1_500 {
@@ -111,7 +111,7 @@ fn stored_bytes(jobs: &mut Jobs) -> (usize, usize) {
 #[test]
 fn deferred_ids_are_in_the_store_until_their_entries_are_read_or_their_group_is_deleted() {
     for end in ["XGROUP DESTROY s g", "XGROUP SETID s g $", "drain"] {
-        let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 100");
+        let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 100");
         jobs.add_each(20_000, |n| (n % 2, 0));
         let before = stored_bytes(&mut jobs);
         jobs.read("ada", 1);
@@ -143,7 +143,7 @@ fn a_new_tenant_does_not_wait_for_a_backlog_that_was_deferred_by_a_wrong_field()
 
 #[test]
 fn a_group_passes_entries_before_they_are_offloaded() {
-    let mut jobs = Jobs::newest("FAIRBY tenant");
+    let mut jobs = Jobs::new("FAIRBY tenant");
     jobs.add(1_000, "tenant old");
     jobs.offload();
     assert!(500 < jobs.state.offload_info(&names().0).unwrap().offloaded_entries);
@@ -154,7 +154,7 @@ fn a_group_passes_entries_before_they_are_offloaded() {
 
 #[test]
 fn a_trim_up_to_the_last_delivered_id_deletes_no_unread_entry() {
-    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 10");
+    let mut jobs = Jobs::new("FAIRBY tenant LOOKAHEAD 10");
     jobs.add_each(100, |n| (n / 99, 0));
     let (mut first, _) = finish(&mut jobs, 4);
     first.sort_unstable();
@@ -180,7 +180,7 @@ fn a_claim_that_skips_entries_leaves_none_in_the_stream_for_good() {
 
 #[test]
 fn a_group_that_reads_nothing_leaves_the_retention_without_a_timer() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XGROUP CREATE s idle 0");
     jobs.retain(WORK_QUEUE).unwrap();
     jobs.add(10, "n 1");
@@ -194,7 +194,7 @@ fn a_group_that_reads_nothing_leaves_the_retention_without_a_timer() {
 #[test]
 fn the_backlog_of_a_deleted_last_group_waits_for_the_next_one() {
     let waits = |jobs: &Jobs| jobs.state.capacity_info(&names().0).unwrap().waits_for_group;
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.retain(WORK_QUEUE).unwrap();
     jobs.add(10, "n 1");
     finish(&mut jobs, 2);
@@ -246,7 +246,7 @@ fn only_an_explicit_id_gives_up_the_backlog_of_a_deleted_group() {
 
 #[test]
 fn the_first_group_of_a_stream_with_defaults_may_start_at_the_end() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XDEFAULTS SET s RETENTION MAXLEN 0 ACKED");
     jobs.run("DEL s");
     jobs.add(1, "n 1");
@@ -257,7 +257,7 @@ fn the_first_group_of_a_stream_with_defaults_may_start_at_the_end() {
 
 #[test]
 fn a_retention_makes_room_in_a_full_stream_at_once() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.retain(WORK_QUEUE).unwrap();
     jobs.run("XCAPACITY s MAXLEN 100");
     for _ in 0..5 {
@@ -287,7 +287,7 @@ fn one_of_many_groups_makes_a_stream_full() {
 
 #[test]
 fn an_append_that_must_visit_many_groups_is_not_tried_on_a_clone() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     (0..20).for_each(|n| drop(jobs.run(&format!("XGROUP CREATE s other-{n} 0"))));
     jobs.run("XCAPACITY s MAXUNFINISHED 2");
     jobs.add(2, "n 1");
@@ -300,7 +300,7 @@ fn an_append_that_must_visit_many_groups_is_not_tried_on_a_clone() {
 
 #[test]
 fn a_recorded_refusal_answers_a_late_copy_of_its_request() {
-    let mut jobs = Jobs::newest("NONE");
+    let mut jobs = Jobs::new("NONE");
     jobs.run("XCAPACITY s MAXLEN 1");
     let Ok(Reply::SessionOpened(SessionOpened { session })) = jobs.apply(OpenSession::default().into()).outcome else {
         panic!()

@@ -108,7 +108,7 @@ fn a_shorter_lease_counts_from_the_change() {
 
 #[test]
 fn a_group_that_is_created_again_repeats_no_token() {
-    let mut jobs = Jobs::newest("LEASE 100");
+    let mut jobs = Jobs::new("LEASE 100");
     let mut tokens = Vec::new();
     for deletion in ["XGROUP DESTROY s g", "DEL s", "FLUSHALL", "FLUSHALL"] {
         jobs.add(2, "n 1");
@@ -124,7 +124,7 @@ fn a_group_that_is_created_again_repeats_no_token() {
 
 #[test]
 fn a_policy_that_retries_without_a_pause_is_reported() {
-    let mut jobs = Jobs::newest("LEASE 100");
+    let mut jobs = Jobs::new("LEASE 100");
     for (options, expected) in [
         ("MAXDELIVERIES 1 DEADLETTER dead", false),
         ("UPDATE MAXDELIVERIES 5", true),

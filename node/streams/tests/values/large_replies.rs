@@ -1,16 +1,14 @@
 //! The limit of a reply, and the replicas that have no client for it.
 
-use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::limits::RECORDED_BYTES_MAX;
+use millstream_streams::limits::{RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES};
 use millstream_streams::redis::call;
 use millstream_streams::*;
 
 use super::{Machine, parse};
 
-fn machine(rules: Rules, reply_bytes_max: u64, member: &str) -> Machine {
-    let mut machine = Machine::following(rules);
-    let limits = KeyWrite::SetLimits(vec![(ClusterLimit::Reply, reply_bytes_max)]);
-    assert!(machine.apply(WriteValues::internal(Vec::new(), limits).into()).0.is_ok());
+fn machine(reply_bytes_max: u64, member: &str) -> Machine {
+    let mut machine = Machine::new();
+    machine.limit(ClusterLimit::Reply, reply_bytes_max);
     for request in ["SADD s", "HSET h f", "ZADD z 1", "SET k", "RPUSH l"] {
         assert!(!machine.ask(&format!("{request} {member}")).starts_with('-'));
     }
@@ -18,25 +16,23 @@ fn machine(rules: Rules, reply_bytes_max: u64, member: &str) -> Machine {
 }
 
 #[test]
-fn an_element_counts_as_the_rules_of_its_log_entry_say() {
-    for (rules, element) in [(Rules::V0_4, 8), (Rules::V0_5, 64)] {
-        let mut machine = machine(rules, 1 << 20, "a");
-        for (request, bytes) in [
-            ("SRANDMEMBER s -#", element + 1),
-            ("HRANDFIELD h -#", element + 1),
-            ("HRANDFIELD h -# WITHVALUES", 2 * element + 2),
-            ("ZRANDMEMBER z -#", element + 1),
-            ("ZRANDMEMBER z -# WITHSCORES", 2 * element + 1),
-        ] {
-            let mut ask = |count: u64| machine.ask(&request.replace('#', &count.to_string()));
-            let most = (1 << 20) / bytes;
-            assert!(ask(most).starts_with(&format!("*{most} ")), "{rules:?}: {request}");
-            for count in [most + 1, 1 << 61] {
-                assert!(ask(count).ends_with("reply-max-bytes"), "{rules:?}: {request}");
-            }
+fn each_element_counts_in_the_limit_of_a_reply() {
+    let (mut machine, element) = (machine(1 << 20, "a"), REPLY_ELEMENT_BYTES);
+    for (request, bytes) in [
+        ("SRANDMEMBER s -#", element + 1),
+        ("HRANDFIELD h -#", element + 1),
+        ("HRANDFIELD h -# WITHVALUES", 2 * element + 2),
+        ("ZRANDMEMBER z -#", element + 1),
+        ("ZRANDMEMBER z -# WITHSCORES", 2 * element + 1),
+    ] {
+        let mut ask = |count: u64| machine.ask(&request.replace('#', &count.to_string()));
+        let most = (1 << 20) / bytes;
+        assert!(ask(most).starts_with(&format!("*{most} ")), "{request}");
+        for count in [most + 1, 1 << 61] {
+            assert!(ask(count).ends_with("reply-max-bytes"), "{request}");
         }
-        assert_eq!(machine.ask("SRANDMEMBER missing -1000000000"), "*0");
     }
+    assert_eq!(machine.ask("SRANDMEMBER missing -1000000000"), "*0");
 }
 
 /// Applies a transaction twice under one request id, with and without a client, and compares the states. Returns whether the replica
@@ -61,29 +57,27 @@ fn is_built_and_recorded(machine: &mut Machine, requests: &[&str]) -> (bool, boo
 
 #[test]
 fn a_replica_without_the_client_builds_only_what_the_session_records() {
-    for rules in [Rules::V0_4, Rules::V0_5] {
-        let mut machine = machine(rules, 384 << 20, &"x".repeat(1 << 20));
-        for (count, fits) in [(20, true), (25, false)] {
-            for request in [
-                format!("SRANDMEMBER s -{count}"),
-                format!("HRANDFIELD h -{count} WITHVALUES"),
-                format!("ZRANDMEMBER z -{count} WITHSCORES"),
-                format!("MGET missing{}", " k".repeat(count)),
-                format!("HMGET h missing{}", " f".repeat(count)),
-                format!("HGETEX h EX 9 FIELDS {count}{}", " f".repeat(count)),
-            ] {
-                let requests = [&request, "INCR n", "LMOVE l m LEFT LEFT", "SPOP s 1", "ZMPOP 1 z MIN", "LPOP l"];
-                assert_eq!(is_built_and_recorded(&mut machine, &requests), (fits, fits), "{request}");
-            }
-            assert_eq!(is_built_and_recorded(&mut machine, &vec!["GETEX k"; count]), (fits, fits));
+    let mut machine = machine(384 << 20, &"x".repeat(1 << 20));
+    for (count, fits) in [(20, true), (25, false)] {
+        for request in [
+            format!("SRANDMEMBER s -{count}"),
+            format!("HRANDFIELD h -{count} WITHVALUES"),
+            format!("ZRANDMEMBER z -{count} WITHSCORES"),
+            format!("MGET missing{}", " k".repeat(count)),
+            format!("HMGET h missing{}", " f".repeat(count)),
+            format!("HGETEX h EX 9 FIELDS {count}{}", " f".repeat(count)),
+        ] {
+            let requests = [&request, "INCR n", "LMOVE l m LEFT LEFT", "SPOP s 1", "ZMPOP 1 z MIN", "LPOP l"];
+            assert_eq!(is_built_and_recorded(&mut machine, &requests), (fits, fits), "{request}");
         }
+        assert_eq!(is_built_and_recorded(&mut machine, &vec!["GETEX k"; count]), (fits, fits));
     }
 }
 
-/// If the size of an element were overestimated, the session would lose a reply that version 0.4.0 has recorded.
+/// If the size of an element were overestimated, the session would lose a reply that fits.
 #[test]
 fn a_reply_of_short_elements_is_recorded_up_to_the_limit() {
-    let mut machine = machine(Rules::V0_4, 384 << 20, &"x".repeat(22));
+    let mut machine = machine(384 << 20, &"x".repeat(22));
     for request in ["SRANDMEMBER s -#", "HRANDFIELD h -# WITHVALUES"] {
         let request = request.replace('#', &(RECORDED_BYTES_MAX / 26 - 2).to_string());
         assert_eq!(is_built_and_recorded(&mut machine, &[&request]), (true, true));

@@ -7,25 +7,28 @@ mod large_replies;
 
 use bytes::{Bytes, BytesMut};
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::limits::{STRING_BYTES_MAX, VALUE_GROWTH_BYTES_MAX};
 use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::call::{self, Call, Executed, Operation};
 use millstream_streams::redis::{Execution, Resp, Version, dispatch, table};
 use millstream_streams::{
-    Command, FireTimers, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, Rules, State, WriteValues,
+    ClusterLimit, Command, FireTimers, Key, NoBlocks, Outcome, Pipeline, Proposal, Refusal, Reply, State, WriteValues,
 };
 
-const FILES: [&str; 6] = [
+const FILES: [&str; 9] = [
     include_str!("keys.txt"),
     include_str!("strings.txt"),
     include_str!("hashes.txt"),
     include_str!("lists.txt"),
     include_str!("sets.txt"),
     include_str!("sorted_sets.txt"),
+    include_str!("field_expiry.txt"),
+    include_str!("conditions.txt"),
+    include_str!("bits.txt"),
 ];
-/// With commands that are new in 0.4.0.
-const NEWER_FILES: [&str; 3] =
-    [include_str!("field_expiry.txt"), include_str!("conditions.txt"), include_str!("bits.txt")];
+/// The size of a large value.
+const LARGE_BYTES: usize = 8 << 20;
+/// The large values that fit into a transaction of [`Machine::with_small_transactions`].
+const FITTING: usize = 4;
 
 struct Machine {
     state: State,
@@ -78,15 +81,16 @@ impl Machine {
         }
     }
 
-    fn following(rules: Rules) -> Self {
+    fn with_small_transactions() -> Self {
         let mut machine = Machine::new();
-        assert!(machine.apply(WriteValues::switch_to(rules).into()).0.is_ok());
-        assert_eq!(machine.state.rules(), rules);
+        machine.limit(ClusterLimit::Transaction, (FITTING * LARGE_BYTES) as u64);
         machine
     }
 
-    fn upgrade(&mut self) {
-        assert!(self.apply(WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into()).0.is_ok());
+    fn limit(&mut self, limit: ClusterLimit, bytes: u64) {
+        assert!(
+            self.apply(WriteValues::internal(Vec::new(), KeyWrite::SetLimits(vec![(limit, bytes)])).into()).0.is_ok()
+        );
     }
 
     fn limit_memory(&mut self, bytes: u64) {
@@ -102,10 +106,8 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, &str)> {
 #[test]
 fn commands_reply_as_in_redis() {
     let mut differences = String::new();
-    let runs = FILES.into_iter().flat_map(|file| Rules::ALL.map(|rules| (file, rules)));
-    let newer_runs = NEWER_FILES.into_iter().flat_map(|file| [(file, Rules::V0_4), (file, Rules::NEWEST)]);
-    for (file, rules) in runs.chain(newer_runs) {
-        let mut machine = Machine::following(rules);
+    for file in FILES {
+        let mut machine = Machine::new();
         for (request, expected) in cases(file) {
             let reply = machine.ask(request);
             if reply != expected {
@@ -118,8 +120,7 @@ fn commands_reply_as_in_redis() {
 
 #[test]
 fn every_command_on_values_has_a_case() {
-    let requests: Vec<_> =
-        FILES.into_iter().chain(NEWER_FILES).flat_map(cases).map(|(request, _)| request.to_lowercase() + " ").collect();
+    let requests: Vec<_> = FILES.into_iter().flat_map(cases).map(|(request, _)| request.to_lowercase() + " ").collect();
     let groups = ["generic", "string", "hash", "list", "set", "sorted-set", "bitmap"];
     for row in
         table::permissions().filter(|row| groups.contains(&row.group) && matches!(row.execution, Execution::Parse(..)))
@@ -145,7 +146,6 @@ fn keys_of_every_type_expire() {
 #[test]
 fn fields_expire_one_by_one_and_the_last_one_deletes_the_hash() {
     let mut machine = Machine::new();
-    machine.upgrade();
     machine.exec(&["HSET h a 1 b 2", "HPEXPIRE h 10 FIELDS 1 a", "HPEXPIRE h 20 FIELDS 1 b"]).expect("applied");
     machine.now_ms += 9;
     assert_eq!(machine.ask("HPTTL h FIELDS 2 a b"), "*2 :1 :11");
@@ -159,7 +159,6 @@ fn fields_expire_one_by_one_and_the_last_one_deletes_the_hash() {
 #[test]
 fn the_timer_deletes_expired_fields_that_no_command_names() {
     let mut machine = Machine::new();
-    machine.upgrade();
     let empty = machine.state.value_memory().0;
     machine.ask(
         &(0..5_000).fold("HSETEX h PX 10 FIELDS 5000".to_owned(), |request, field| format!("{request} {field} v")),
@@ -226,13 +225,12 @@ fn the_limit_on_memory_refuses_a_whole_transaction_or_none_of_it() {
 
 #[test]
 fn a_transaction_exceeds_the_limit_on_memory_only_by_a_fixed_amount() {
-    let mut machine = Machine::new();
-    machine.ask(&format!("SETRANGE a {} x", STRING_BYTES_MAX - 1));
-    machine.limit_memory(2 * STRING_BYTES_MAX as u64);
-    let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
-    let copies: Vec<_> = (0..2 * fitting).map(|n| format!("COPY a copy{n}")).collect();
+    let mut machine = Machine::with_small_transactions();
+    machine.ask(&format!("SETRANGE a {} x", LARGE_BYTES - 1));
+    machine.limit_memory(2 * LARGE_BYTES as u64);
+    let copies: Vec<_> = (0..2 * FITTING).map(|n| format!("COPY a copy{n}")).collect();
     let outcomes = machine.exec(&copies).expect("applied");
-    assert_eq!(before_out_of_memory(&outcomes), Some(fitting));
+    assert_eq!(before_out_of_memory(&outcomes), Some(FITTING));
 }
 
 /// The number of outcomes before the first refusal for a lack of memory.
@@ -242,20 +240,19 @@ fn before_out_of_memory(outcomes: &[Outcome]) -> Option<usize> {
 
 #[test]
 fn flushed_values_count_as_used_until_their_transaction_ends() {
-    let mut machine = Machine::new();
-    machine.limit_memory(2 * STRING_BYTES_MAX as u64);
-    let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
-    let fill = format!("SETRANGE a {} x", STRING_BYTES_MAX - 1);
-    let outcomes = machine.exec(&[&fill, "FLUSHDB"].repeat(fitting + 2)).expect("applied");
-    assert_eq!(before_out_of_memory(&outcomes), Some(2 * fitting));
+    let mut machine = Machine::with_small_transactions();
+    machine.limit_memory(2 * LARGE_BYTES as u64);
+    let fill = format!("SETRANGE a {} x", LARGE_BYTES - 1);
+    let outcomes = machine.exec(&[&fill, "FLUSHDB"].repeat(FITTING + 2)).expect("applied");
+    assert_eq!(before_out_of_memory(&outcomes), Some(2 * FITTING));
     assert_eq!(machine.ask("SET a 1"), "+OK");
 }
 
 #[test]
 fn a_transaction_can_replace_all_values_whatever_their_size() {
-    let mut machine = Machine::new();
-    machine.ask(&format!("SETRANGE a {} x", STRING_BYTES_MAX - 1));
-    let copies = 2 * VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
+    let mut machine = Machine::with_small_transactions();
+    machine.ask(&format!("SETRANGE a {} x", LARGE_BYTES - 1));
+    let copies = 2 * FITTING;
     (0..copies).for_each(|n| assert_eq!(machine.ask(&format!("COPY a copy{n}")), ":1"));
     machine.limit_memory(machine.state.value_memory().0);
     assert_eq!(before_out_of_memory(&machine.exec(&["FLUSHDB", "SET a 1", "SET b 1"]).expect("applied")), None);
@@ -263,20 +260,20 @@ fn a_transaction_can_replace_all_values_whatever_their_size() {
 
 #[test]
 fn copies_of_streams_count_as_used_until_their_transaction_ends() {
-    let mut machine = Machine::new();
+    let mut machine = Machine::with_small_transactions();
     machine.limit_memory(1 << 20);
-    machine.ask(&format!("XADD s 1 f {}", "x".repeat(STRING_BYTES_MAX)));
-    let fitting = VALUE_GROWTH_BYTES_MAX as usize / STRING_BYTES_MAX;
-    let outcomes = machine.exec(&vec!["COPY s copy REPLACE"; fitting + 2]).expect("applied");
-    assert_eq!(before_out_of_memory(&outcomes), Some(fitting));
+    machine.ask(&format!("XADD s 1 f {}", "x".repeat(LARGE_BYTES)));
+    let outcomes = machine.exec(&vec!["COPY s copy REPLACE"; FITTING + 2]).expect("applied");
+    assert_eq!(before_out_of_memory(&outcomes), Some(FITTING));
 }
 
 #[test]
 fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
-    let fill = format!("SETRANGE a {} x", STRING_BYTES_MAX - 1);
-    for (lines, applied) in [([&fill, "FLUSHDB"], 4), (["COPY s copy REPLACE"; 2], 2), ([&fill, "DEL a"], 10)] {
+    let fill = format!("SETRANGE a {} x", LARGE_BYTES - 1);
+    // DEL frees the memory at once, so that pipeline ends only at the limit on its work.
+    for (lines, applied) in [([&fill, "FLUSHDB"], 4), (["COPY s copy REPLACE"; 2], 2), ([&fill, "DEL a"], 5)] {
         let mut machine = Machine::new();
-        machine.ask(&format!("XADD s 1 f {}", "x".repeat(STRING_BYTES_MAX)));
+        machine.ask(&format!("XADD s 1 f {}", "x".repeat(LARGE_BYTES)));
         let requests = lines.repeat(5).into_iter().map(|line| parse(line).expect("valid").to_command()).collect();
         let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests, request_ids: None }.into()).0 else {
             panic!("refused")
@@ -288,7 +285,6 @@ fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
 #[test]
 fn a_pipeline_ends_after_much_work_on_values() {
     let mut machine = Machine::new();
-    machine.upgrade();
     machine.ask(&(0..9_000).fold("SADD s".to_owned(), |request, member| format!("{request} {member}")));
     for (line, applied) in [("SUNIONSTORE t s", 2), ("SISMEMBER s 1", 50)] {
         let requests = vec![parse(line).expect("valid").to_command(); 50];
@@ -302,6 +298,7 @@ fn a_pipeline_ends_after_much_work_on_values() {
 #[test]
 fn a_reply_that_is_too_large_halves_the_limit_for_the_rest_of_its_transaction() {
     let mut machine = Machine::new();
+    machine.limit(ClusterLimit::Reply, 16 << 20);
     machine.ask(&format!("SADD s {}", "x".repeat(1_000_000)));
     let lines = ["SRANDMEMBER s -17", "SRANDMEMBER s -9", "SRANDMEMBER s -4"];
     let outcomes = machine.exec(&lines).expect("applied");

@@ -95,40 +95,20 @@ fn the_timer_for_an_age_follows_the_oldest_entry_and_survives_a_restart() {
 
 #[test]
 fn a_timer_without_effect_waits_longer_each_time_until_the_stream_changes() {
-    let (mut state, group) = (State::new(), GroupName::new("g").unwrap());
-    run(&mut state, 1, retain("s", Retention { references: References::Acked, ..at_most(0) }));
-    let position = GroupPosition::End;
-    let (entries_read, defaults) = (None, None);
-    run(
-        &mut state,
-        1,
-        CreateGroup {
-            stream: stream("s"),
-            group: group.clone(),
-            position,
-            create_stream: false,
-            entries_read,
-            defaults,
-        },
-    );
-    run(&mut state, 1, append("s"));
-    assert_eq!(deadlines(&state), [], "the group has not read the entry");
-    let read = ReadGroup {
-        group: group.clone(),
-        consumer: ConsumerName::new("c").unwrap(),
-        streams: vec![GroupRead { stream: stream("s"), from: GroupReadFrom::New }],
-        count: 1,
-        no_ack: false,
-        bytes_max: 0,
-        total_max: 0,
-        claim_min_idle_ms: None,
-        is_continuation: false,
-    };
-    run(&mut state, 1, read);
+    let mut state = State::new();
+    for _ in 0..250 {
+        run(&mut state, 1, append("s"));
+    }
+    run(&mut state, 1, Offload::Configure(stream("s"), LocalLimits { max_bytes: Some(0), max_age_ms: None }));
+    let tasks = state.plan_offloads(1, OffloadOptions { segment_bytes: 0, loaded_ms: 0 });
+    let Some(OffloadTask::Upload(plan)) = tasks.into_iter().next() else { panic!() };
+    run(&mut state, 1, Offload::Record(plan.stream, plan.range, SegmentId { deadline_ms: u64::MAX, random: 1 }));
+    // A retention deletes only whole segments, and this one has 100 entries.
+    run(&mut state, 1, retain("s", at_most(151)));
     assert_eq!([(); 8].map(|()| fire(&mut state).0 / 1_000), [1, 2, 4, 8, 16, 32, 64, 96]);
-    run(&mut state, 96_500, Ack { stream: stream("s"), group, ids: vec![EntryId::new(1, 0)] });
+    run(&mut state, 96_500, append("s"));
     let (at_ms, fired) = fire(&mut state);
-    assert_eq!((at_ms, fired.retention.trimmed, deadlines(&state)), (97_000, 1, vec![]));
+    assert_eq!((at_ms, fired.retention.trimmed, deadlines(&state)), (97_000, 100, vec![]));
 }
 
 #[test]
