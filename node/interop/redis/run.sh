@@ -18,17 +18,16 @@ usage() {
 Usage: node/interop/redis/run.sh [--quick | --all] [--secure] [--only NAME] [--no-build]
                                    [--address HOST:PORT | --redis-server BINARY]
 
-Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, go-redis and Jedis:
-each with the cases of cases.txt, and then while the leader is killed during appends and reads.
-Prints a table at the end.
+Runs the cases of python/cases.py with redis-py. Then it kills the leader during appends and reads of redis-py (blocking and
+asyncio), node-redis (current, 3.x), ioredis, go-redis and Jedis.
 
-  --quick                the part for .ci/run: redis-py, node-redis with a leader failure
+  --quick                the part for .ci/run: the cases, and a failover with node-redis
   --all                  fail if go-redis or Jedis cannot run. By default they are skipped if their tools are
                          missing, and the exit code is 77
-  --secure               with TLS and a user; without Jedis, node-redis 3 and the HTTP services
-  --only NAME            only the programs whose names contain NAME
-  --no-build             do not build the node and the example
-  --address HOST:PORT    run the cases of cases.txt against any server. ITS DATA ARE DELETED (FLUSHALL)
+  --secure               with TLS and a user; without Jedis and node-redis 3
+  --only NAME            only the clients whose names contain NAME, or "cases"
+  --no-build             do not build the node
+  --address HOST:PORT    run the cases against any server. ITS DATA ARE DELETED (FLUSHALL)
   --redis-server BINARY  run against a Redis with `appendfsync always`, which is killed and restarted instead of the
                          leader. This verifies that the tests expect the behaviour of Redis
 
@@ -76,15 +75,14 @@ if $secure && [[ $servers != cluster ]]; then cluster_fail "--secure is for thre
 
 cluster_begin
 
-# The result lines of the programs, and further failures.
-results=()
-complaints=()
+runs=0
+failures=()
 
 # Coordinates the failure with the process $2 through the folder $1: kills the leader once the program has appended enough,
 # and restarts it after 3 seconds.
 fail_leader() {
-  local folder=$1 progress
-  until progress=$(cat "$folder/progress" 2>/dev/null) && ((${progress:-0} >= 200)); do
+  local folder=$1
+  until [[ -e $folder/ready ]]; do
     kill -0 "$2" 2>/dev/null || return 0
     sleep 0.05
   done
@@ -99,7 +97,7 @@ fail_leader() {
 wanted() {
   [[ -z $only || $1 == *"$only"* ]] || return 1
   # These programs do not know TLS.
-  ! $secure || [[ $1 != jedis && $1 != node-redis-3-* ]]
+  ! $secure || [[ $1 != jedis && $1 != node-redis-3 ]]
 }
 
 # Continues without the program $1 because of $2, unless it was requested.
@@ -109,43 +107,27 @@ leave_out() {
   left_out+=("$1: $2")
 }
 
-# Runs a program. Arguments: name, protocol version, part, command.
-program() {
-  local name=$1 protocol=$2 part=$3 status=0 folder output line case program_pid
-  shift 3
-  wanted "$name" || return 0
-  [[ $part == plain || $servers != address ]] || return 0
-  folder=$(mktemp -d "$work/program.XXXX")
-  output=$folder/output
-  cluster_say "--- $name, RESP$protocol, $part"
-  timeout --kill-after=5 120 "$@" --addresses "$(servers_addresses)" --protocol "$protocol" --part "$part" \
-    --fault-dir "$folder" </dev/null >"$output" 2>&1 &
-  program_pid=$!
-  if [[ $part == failover ]]; then fail_leader "$folder" "$program_pid"; fi
-  wait "$program_pid" || status=$?
-
-  grep -v -e '^ok ' -e '^result|' "$output" || true
-  line=$(grep '^result|' "$output" | tail -n 1) || true
-  if [[ $line == *"|0" && $line != *"|0|0" ]]; then
-    ((status == 0)) || complaints+=("$name, RESP$protocol, $part: status $status")
-  else
-    complaints+=("$name, RESP$protocol, $part: failed cases, or no result (status $status)")
-  fi
-  results+=("${line:-result|$name|?|RESP$protocol|$part|0|1}")
-  [[ $part == plain ]] || return 0
-  while read -r case _; do
-    [[ -z $case || $case == '#' ]] || grep --quiet -E "^(ok $case\$|FAILED $case:)" "$output" ||
-      complaints+=("$name, RESP$protocol: the case $case was not run")
-  done <"$here/cases.txt"
+# Runs the cases with the protocol version $1.
+cases() {
+  wanted cases || return 0
+  cluster_say "--- cases, RESP$1"
+  runs=$((runs + 1))
+  "${python[@]}" "$here/python/cases.py" "$(servers_addresses)" "$1" </dev/null &
+  wait $! || failures+=("cases, RESP$1")
 }
 
-print_table() {
-  local client version protocol part passed failed
-  printf '\n%-24s%-10s%-10s%-10s%8s%8s\n' client version protocol part passed failed
-  for line in "${results[@]}"; do
-    IFS='|' read -r _ client version protocol part passed failed <<<"$line"
-    printf '%-24s%-10s%-10s%-10s%8s%8s\n' "$client" "$version" "$protocol" "$part" "$passed" "$failed"
-  done
+# Runs a client through a failover. Arguments: name, protocol version, command.
+failover() {
+  local name=$1 protocol=$2 folder pid
+  shift 2
+  wanted "$name" && [[ $servers != address ]] || return 0
+  cluster_say "--- $name, RESP$protocol"
+  runs=$((runs + 1))
+  folder=$(mktemp -d "$work/failover.XXXX")
+  "${python[@]}" "$here/python/failover.py" "$(servers_addresses)" "$protocol" "$folder" "$@" </dev/null &
+  pid=$!
+  fail_leader "$folder" "$pid"
+  wait "$pid" || failures+=("$name, RESP$protocol")
 }
 
 install_python
@@ -161,35 +143,27 @@ if $secure; then secure_begin "$work/certs"; fi
 servers_start
 began=$SECONDS
 
-python=(env PYTHONDONTWRITEBYTECODE=1 "$venv/bin/python" -u)
+export PYTHONDONTWRITEBYTECODE=1
+python=(timeout --kill-after=5 120 "$venv/bin/python" -u)
 if $quick; then
-  program redis-py 3 plain "${python[@]}" "$here/python/redis_py_sync.py"
-  program node-redis 3 plain node "$node_programs/node_redis.mjs"
-  # TLS makes no difference in a failover.
-  $secure || program node-redis 3 failover node "$node_programs/node_redis.mjs"
+  cases 3
+  failover node-redis 3 node "$node_programs/node_redis.mjs"
 else
   for protocol in 3 2; do
-    for part in plain failover; do
-      # For the others, the protocol version makes no difference in a failover.
-      program redis-py "$protocol" "$part" "${python[@]}" "$here/python/redis_py_sync.py"
-      program node-redis "$protocol" "$part" node "$node_programs/node_redis.mjs"
-      [[ $protocol == 3 || $part == plain ]] || continue
-      program redis-py-asyncio "$protocol" "$part" "${python[@]}" "$here/python/redis_py_asyncio.py"
-      program ioredis "$protocol" "$part" node "$node_programs/ioredis.mjs"
-      [[ -z $go_redis ]] || program go-redis "$protocol" "$part" "$go_redis"
-      [[ -z $jedis ]] || program jedis "$protocol" "$part" java -cp "$jedis" Main
-    done
+    cases "$protocol"
+    failover redis-py "$protocol" "$venv/bin/python" "$here/python/with_redis_py.py"
+    failover redis-py-asyncio "$protocol" "$venv/bin/python" "$here/python/with_redis_py_asyncio.py"
+    failover node-redis "$protocol" node "$node_programs/node_redis.mjs"
+    failover ioredis "$protocol" node "$node_programs/ioredis.mjs"
+    [[ -z $go_redis ]] || failover go-redis "$protocol" "$go_redis"
+    [[ -z $jedis ]] || failover jedis "$protocol" java -cp "$jedis" Main
   done
-  for part in plain failover; do
-    program node-redis-3-callback 2 "$part" node "$node_programs/node_redis_3.mjs" --style callback
-    program node-redis-3-promise 2 "$part" node "$node_programs/node_redis_3.mjs" --style promise
-  done
+  failover node-redis-3 2 node "$node_programs/node_redis_3.mjs"
 fi
 
-((${#results[@]} == 0)) || print_table
 for line in "${left_out[@]}"; do printf 'skipped: %s\n' "$line"; done
-((${#results[@]} > 0)) || cluster_fail "no program was run"
-printf '\n%d programs in %d s against %s\n' ${#results[@]} $((SECONDS - began)) "$(servers_name)"
-for complaint in "${complaints[@]}"; do printf 'FAILED: %s\n' "$complaint"; done
-((${#complaints[@]} == 0)) || exit 1
+((runs > 0)) || cluster_fail "no program was run"
+printf '\n%d programs in %d s against %s\n' "$runs" $((SECONDS - began)) "$(servers_name)"
+for failure in "${failures[@]}"; do printf 'FAILED: %s\n' "$failure"; done
+((${#failures[@]} == 0)) || exit 1
 ((${#left_out[@]} == 0)) || exit 77

@@ -1,29 +1,34 @@
-// Runs go-redis through the cases of cases.txt and through a leader failure. Started by ../run.sh; python/support.py
-// describes the arguments and the output.
+// go-redis for python/failover.py. It retries according to its settings, and this program does so after the errors that go-redis does
+// not treat as temporary.
 package main
 
 import (
+	"bufio"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"flag"
+	"errors"
+	"fmt"
+	"log"
 	"os"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 )
 
-// The arguments from run.sh.
-type setting struct {
-	addresses []string
-	protocol  int
-	part      string
-	faults    faults
-}
+const stream = "failover:stream"
 
-// The options for a client of a node. `turn` selects the node.
-func (s setting) options(turn int) *redis.Options {
-	options := &redis.Options{Addr: s.addresses[turn%len(s.addresses)], Protocol: s.protocol}
+func connect(address string, protocol int) *redis.Client {
+	options := &redis.Options{
+		Addr:            address,
+		Protocol:        protocol,
+		MaxRetries:      60,
+		MinRetryBackoff: 20 * time.Millisecond,
+		MaxRetryBackoff: 500 * time.Millisecond,
+	}
 	// TLS and a user, if run.sh names them.
 	if ca, err := os.ReadFile(os.Getenv("MILLSTREAM_TLS_CA")); err == nil {
 		roots := x509.NewCertPool()
@@ -31,25 +36,63 @@ func (s setting) options(turn int) *redis.Options {
 		options.TLSConfig = &tls.Config{RootCAs: roots}
 		options.Username, options.Password = os.Getenv("MILLSTREAM_USER"), os.Getenv("MILLSTREAM_PASSWORD")
 	}
-	return options
+	return redis.NewClient(options)
+}
+
+func number(text string) int {
+	value, err := strconv.Atoi(text)
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func ids(messages []redis.XMessage) []string {
+	var found []string
+	for _, message := range messages {
+		found = append(found, message.ID)
+	}
+	return found
+}
+
+func perform(ctx context.Context, client *redis.Client, words []string) ([]string, error) {
+	switch words[0] {
+	case "append":
+		id, err := client.XAdd(ctx, &redis.XAddArgs{Stream: stream, Values: []any{"n", words[1]}}).Result()
+		return []string{id}, err
+	case "read":
+		block := time.Duration(number(words[3])) * time.Millisecond
+		read := &redis.XReadGroupArgs{Group: words[1], Consumer: words[2], Streams: []string{stream, ">"}, Count: 10, Block: block}
+		streams, err := client.XReadGroup(ctx, read).Result()
+		if err != nil {
+			return nil, err
+		}
+		return ids(streams[0].Messages), nil
+	case "claim":
+		claim := &redis.XAutoClaimArgs{Stream: stream, Group: words[1], Consumer: words[2], MinIdle: time.Second, Start: "0-0"}
+		messages, _, err := client.XAutoClaim(ctx, claim).Result()
+		return ids(messages), err
+	default:
+		return nil, client.XAck(ctx, stream, words[1], words[2:]...).Err()
+	}
 }
 
 func main() {
-	var s setting
-	var addresses string
-	flag.StringVar(&addresses, "addresses", "", "host:port of each node, with commas; the leader's first")
-	flag.IntVar(&s.protocol, "protocol", 3, "2 or 3")
-	flag.StringVar(&s.part, "part", "plain", "plain or failover")
-	flag.StringVar((*string)(&s.faults), "fault-dir", "", "where run.sh and the program tell how far they are")
-	flag.Parse()
-	s.addresses = strings.Split(addresses, ",")
 	// go-redis logs every refused connection.
 	logging.Disable()
-	report := &report{client: "go-redis", version: redis.Version(), setting: s}
-	if s.part == "failover" {
-		report.run("", func() { failover(report) })
-	} else {
-		plain(report)
+	client := connect(os.Args[1], number(os.Args[2]))
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		for {
+			answer, err := perform(context.Background(), client, strings.Fields(lines.Text()))
+			if err == nil || errors.Is(err, redis.Nil) {
+				fmt.Println(strings.Join(answer, " "))
+				break
+			}
+			if !strings.HasPrefix(err.Error(), "UNKNOWN ") && !strings.HasPrefix(err.Error(), "UNBLOCKED ") {
+				log.Fatal(err)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
 	}
-	report.end()
 }

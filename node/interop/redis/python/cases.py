@@ -1,22 +1,31 @@
-"""The cases of cases.txt with redis-py: with its blocking client, and with the asyncio client through the adapter in
-redis_py_asyncio.py."""
+"""Uses streams with redis-py as applications do.
+
+Usage: cases.py ADDRESSES PROTOCOL     ADDRESSES: HOST:PORT with commas, the leader's first
+"""
 
 import json
+import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable
 
 from redis import Redis
 from redis.exceptions import ResponseError, WatchError
 
-from support import Report, equal, fields_of, holds, now_ms, order
+from support import by_stream, connect, equal, holds, now_ms
 
 
-def by_stream(reply: list | dict) -> dict[str, list]:
-    """The entries of a reply to XREAD or XREADGROUP. redis-py returns a list or a dict, depending on the protocol."""
-    if isinstance(reply, dict):
-        return {key: entries for key, [entries] in reply.items()}
-    return {key: entries for key, entries in reply}
+def fields_of(reply: dict, *names: str) -> dict:
+    """The named fields of a reply, since newer servers may return more."""
+    return {name: reply[name] for name in names if name in reply}
+
+
+def order(number: int, status: str = "created") -> str:
+    customer = ["Zoë", "Björn", "李雷", "O'Neil"][number % 4]
+    return json.dumps(
+        {"orderId": f"order-{number}", "customer": customer, "total": number * 10 + 0.5, "status": status}
+    )
 
 
 def error_of(call: Callable[[], object]) -> str:
@@ -29,11 +38,14 @@ def error_of(call: Callable[[], object]) -> str:
 
 
 class Cases:
-    def __init__(self, connect: Callable):
-        """`connect(turn, **options)` connects to a node. `turn` selects the node."""
-        self.another = connect
-        self.r = connect(0)
+    def __init__(self, addresses: list[str], protocol: int):
+        self.addresses, self.protocol = addresses, protocol
+        self.r = self.another(0)
         self.r.flushall()
+
+    def another(self, turn: int, **options: object) -> Redis:
+        """Connects to the node that `turn` selects."""
+        return connect(self.addresses[turn % len(self.addresses)], self.protocol, **options)
 
     def in_thread(self, call: Callable[[], object]) -> Callable[[], object]:
         """Starts a call, and returns what waits for its reply or error."""
@@ -493,11 +505,21 @@ class Cases:
         equal(nodes[1].flushall(), True, "FLUSHALL")
         equal([node.dbsize() for node in nodes], [0, 0, 0], "DBSIZE at every node")
 
-    def run(self, report: Report) -> None:
-        # In the order of cases.txt.
+    def run(self) -> bool:
+        """Returns whether all cases have passed."""
+        has_passed = True
         for case in (
             self.order_tracker, self.producer_consumer, self.group_acks, self.pending_recovery, self.trim_length,
             self.trim_time, self.history_replay, self.xinfo, self.blocking, self.pipeline, self.transaction,
             self.watch, self.errors, self.keys, self.ids_and_bytes, self.any_node,
         ):  # fmt: skip
-            report.run(case.__name__.replace("_", "-"), case)
+            try:
+                case()
+            except Exception:
+                traceback.print_exc()
+                has_passed = False
+        return has_passed
+
+
+if __name__ == "__main__":
+    sys.exit(0 if Cases(sys.argv[1].split(","), int(sys.argv[2])).run() else 1)
