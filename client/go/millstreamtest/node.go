@@ -70,7 +70,6 @@ func (n *Node) Stop() {
 	os.RemoveAll(n.folder)
 }
 
-// waitUntilReady sends one of the newest commands, which a new cluster accepts a moment after the others.
 func (n *Node) waitUntilReady(ctx context.Context) error {
 	client, err := millstream.New(millstream.Options{Endpoints: []string{n.Endpoint}})
 	if err != nil {
@@ -78,7 +77,7 @@ func (n *Node) waitUntilReady(ctx context.Context) error {
 	}
 	defer client.Close()
 	for {
-		if _, err := client.DeleteSchedule(ctx, "none", "none"); err == nil || ctx.Err() != nil {
+		if _, err := client.DeleteStream(ctx, "none"); err == nil || ctx.Err() != nil {
 			return err
 		}
 		time.Sleep(20 * time.Millisecond)

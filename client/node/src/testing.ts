@@ -63,11 +63,10 @@ async function freeAddresses(): Promise<[string, string]> {
   return addresses as [string, string];
 }
 
-/** A new cluster accepts the newest commands a moment after the others. */
 async function isReady(endpoints: string): Promise<boolean> {
   const client = new Client({ endpoints, timeoutMs: 1000 });
   try {
-    await client.deleteSchedule('none', 'none');
+    await client.deleteStream('none');
     return true;
   } catch {
     return false;

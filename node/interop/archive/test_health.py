@@ -19,7 +19,6 @@ class HealthTest(unittest.TestCase):
         nodes = Nodes(self.stack, 3).start_all()
         first, second, third = (f"{HOST}:{nodes.peer_ports[node]}" for node in nodes.ids)
         nodes.cli("cluster", "transfer", 1)
-        eventually("the record of the voters", lambda: nodes.metric(1, "feature_level") >= 12)
         nodes.cli("cluster", "remove", 3, "--yes")
         nodes.kill(3)
         nodes.cli("cluster", "keep", first, second, third, "--yes")

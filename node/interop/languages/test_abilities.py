@@ -50,11 +50,11 @@ class Abilities(ClusterCase):
         cls.redis = stack.enter_context(redis.Redis(launcher.HOST, cluster.resp_ports[1], protocol=2, decode_responses=True))
         cls.command = cls.redis.execute_command
 
-        def has_newest_commands():
+        def serves():
             with suppress(redis.RedisError):
-                return cls.command("XKEYFIELD", "ready", "key", "MKSTREAM")
+                return cls.redis.dbsize() == 0
 
-        wait_for("the node", has_newest_commands)
+        wait_for("the node", serves)
 
     def words(self, stream, ability=None, library=None):
         own_ability, own_library = stream.split("-")

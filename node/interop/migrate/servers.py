@@ -138,8 +138,7 @@ class Servers(ExitStack):
     def nodes(self, count: int, *options: object, connect: Callable[[int], Client] = Client) -> list[Server]:
         cluster = Cluster(self, Path(tempfile.mkdtemp(dir=self.folder)), count)
         nodes = [Server(cluster.start(it, *options), cluster.resp_ports[it], cluster.grpc_ports[it]) for it in cluster.ids]
-        # Values need a feature level that a new cluster reaches shortly after its first write.
-        wait_for("the nodes start", lambda: all(connect(it.port)("SET", "absent", "", "XX") is None for it in nodes))
+        wait_for("the nodes start", lambda: all(connect(it.port)("DBSIZE") is not None for it in nodes))
         return nodes
 
     def node(self) -> Server:

@@ -1,4 +1,4 @@
-"""Sets up and starts the applications whose features need the finished upgrade."""
+"""Sets up and starts the applications that begin after the upgrade."""
 
 from dataclasses import dataclass
 

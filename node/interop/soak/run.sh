@@ -19,7 +19,7 @@ usage() {
 Usage: node/interop/soak/run.sh [--minutes N]     [default: 90]
 
 Runs a cluster and its standby with TLS, users, an archive in SeaweedFS and Prometheus, under applications in Node.js and Go. It
-begins with the last release, upgrades, goes back, upgrades again, and then also uses the new features. plan.py has all steps. It
+begins with the last release, upgrades, goes back, upgrades again, and then starts further applications. plan.py has all steps. It
 ends with a table of figures, and with exit code 1 after any violation.
 
 A run of less than 60 minutes takes the same steps with shorter faults, for which it needs about 8 minutes. It does not judge

@@ -103,9 +103,7 @@ class Cluster:
     def find_leader(self) -> int:
         for node in itertools.islice(itertools.cycle(self.nodes.ids), 3_000):
             with contextlib.suppress(redis.RedisError), self.connect(node) as client:
-                # A new cluster accepts the newest commands a moment after the others.
-                client.execute_command("XKEYFIELD", "t", "k", "MKSTREAM")
-                if client.info("replication")["role"] == "master":
+                if client.info("replication")["millstream_role"] == "leader":
                     return node
             time.sleep(0.05)
         sys.exit("the cluster has no leader")

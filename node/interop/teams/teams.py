@@ -45,8 +45,6 @@ class Cluster:
                 (folder / f"node-{node}").symlink_to(disk / "data")
             self.nodes.start(node, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024)))
         health = self.shell("until millstream cluster health >health.json 2>/dev/null; do sleep 0.2; done; cat health.json")
-        # A new cluster accepts the newest commands a moment after the others.
-        self.shell("until millstream quota set other: --max-keys 1 2>/dev/null; do sleep 0.2; done")
         self.leader = json.loads(health)["leader_id"]
         with redis.Redis(launcher.HOST, self.nodes.resp_ports[self.leader]) as admin:
             admin.config_set("maxmemory", MEMORY_BYTES, "scheduled-max-bytes", MEMORY_BYTES)

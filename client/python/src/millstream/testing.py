@@ -46,10 +46,9 @@ def node() -> Iterator[str]:
 
 
 def _is_ready(endpoint: str) -> bool:
-    """A new cluster accepts the newest commands a moment after the others."""
     try:
         with Client(Options(endpoints=endpoint, timeout=1)) as client:
-            client.delete_schedule("none", "none")
+            client.delete_stream("none")
     except MillstreamError:
         return False
     return True
