@@ -1,12 +1,13 @@
 """The two systems of partition.py. Each has three machines with a server and a Sentinel; the first has the primary."""
 
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
 import redis
 from dev import Dev, connect
-from forwarder import Forwarder
+from forwarder import Connection, Forwarder
 from launcher import HOST, free_port, start
 from support import wait_for
 
@@ -40,13 +41,16 @@ class Millstream:
 class Link(Forwarder):  # type: ignore[misc]  # mypy does not see the folder of Forwarder
     """The way to a port of one machine."""
 
-    def __init__(self, machine: str, port: int, is_partitioned: Callable[[], bool]) -> None:
+    def __init__(self, stack: ExitStack, machine: str, port: int, is_partitioned: Callable[[], bool]) -> None:
         self._other_side = MACHINES[1:] if machine == MACHINES[0] else MACHINES[:1]
         self._is_partitioned = is_partitioned
-        super().__init__(port)
+        super().__init__(stack, port)
 
-    def holds_back(self, source: tuple[str, int]) -> bool:
-        return self._is_partitioned() and source[0] in self._other_side
+    def relay(self, connection: Connection, is_request: bool, packet: bytes) -> None:
+        # The data wait, as they do in TCP when packets are lost.
+        while self._is_partitioned() and connection.client_host in self._other_side:
+            time.sleep(0.05)
+        super().relay(connection, is_request, packet)
 
 
 class Redis:
@@ -92,8 +96,7 @@ class Redis:
 
     def _start(self, machine: str, settings: list[str], is_sentinel: bool = False) -> str:
         port = free_port()
-        link = Link(machine, port, lambda: self.is_partitioned)
-        self._stack.callback(link.close)
+        link = Link(self._stack, machine, port, lambda: self.is_partitioned)
         folder = self._folder / str(port)
         folder.mkdir()
         announce = "sentinel announce" if is_sentinel else "replica-announce"

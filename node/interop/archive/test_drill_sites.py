@@ -219,7 +219,7 @@ class Sites(unittest.TestCase):
         stop(old)
 
         nodes = self.site("second", "--restore=latest", f"--restore-from={self.url('first')}", "--restore-hold")
-        del nodes.advertised_peer_ports[3]
+        nodes.initial_members.remove(3)
         start(nodes, 1, 2).wait_for_problem("is held")
         ports = {"listen": nodes.grpc_ports, "peer-listen": nodes.peer_ports, "resp-listen": nodes.resp_ports}
         command = [os.environ["MILLSTREAM_NODE"], "--join", "--node-id=3", f"--data-dir={nodes.folder}/node-3", *nodes.flags]

@@ -1,10 +1,11 @@
 """Starts nodes and other processes on loopback, for suites that need other flags or programs for each node.
 
-Other suites use `millstream dev`. MILLSTREAM_NODE names the program of the nodes, and FIRST_PORT the first port to try.
+Other suites use dev.py. MILLSTREAM_NODE and MILLSTREAM_CLI name the programs, and FIRST_PORT the first port to try.
 """
 
 import itertools
 import os
+import secrets
 import socket
 import subprocess
 from collections.abc import Sequence
@@ -40,6 +41,22 @@ def start(stack: ExitStack, command: Sequence[object], log: Path, **options: Any
     return process
 
 
+def secure(certs: Path) -> tuple[list[str], dict[str, str]]:
+    """Follows docs/operations/security.md. Returns the flags of the nodes, and the variables that log the administrator in."""
+    subprocess.run([os.environ["MILLSTREAM_CLI"], "certs", certs, "--hosts", HOST], check=True, capture_output=True)
+    password = secrets.token_hex(32)
+    (certs / "admin").write_text(f"admin:{password}")
+    files = {
+        "tls-ca": "ca.pem",
+        "peer-tls-ca": "ca.pem",
+        "tls-cert": f"{HOST}.pem",
+        "tls-key": f"{HOST}-key.pem",
+        "admin-file": "admin",
+    }
+    login = {"MILLSTREAM_TLS_CA": str(certs / "ca.pem"), "MILLSTREAM_USER": "admin", "MILLSTREAM_PASSWORD": password}
+    return [f"--{flag}={certs / name}" for flag, name in files.items()], login
+
+
 class Cluster:
     """The ports of `count` nodes, by their ids from 1. Their data and logs are in `folder`."""
 
@@ -50,14 +67,13 @@ class Cluster:
         self.grpc_ports = {node: free_port() for node in self.ids}
         self.resp_ports = {node: free_port() for node in self.ids}
         self.peer_ports = {node: free_port() for node in self.ids}
-        # The ports to which the other nodes connect. A suite may replace them by those of proxies before it starts the nodes.
-        self.advertised_peer_ports = dict(self.peer_ports)
+        self.initial_members = list(self.ids)
         # The nodes choose their ids, as in the Helm chart.
         self.has_automatic_ids = False
 
     def start(self, node: int, *flags: object, **options: Any) -> subprocess.Popen[bytes]:
         """Starts a node, with its earlier data if it has any. Does not wait until it serves. `options` are those of `Popen`."""
-        members = ",".join(f"{member}={HOST}:{port}" for member, port in self.advertised_peer_ports.items())
+        members = ",".join(f"{member}={HOST}:{self.peer_ports[member]}" for member in self.initial_members)
         command = [
             os.environ["MILLSTREAM_NODE"],
             f"--node-id={'auto' if self.has_automatic_ids else node}",
@@ -65,7 +81,6 @@ class Cluster:
             f"--listen={HOST}:{self.grpc_ports[node]}",
             f"--resp-listen={HOST}:{self.resp_ports[node]}",
             f"--peer-listen={HOST}:{self.peer_ports[node]}",
-            f"--peer-advertise={HOST}:{self.advertised_peer_ports[node]}",
             f"--initial-members={members}",
             *flags,
         ]

@@ -44,18 +44,14 @@ class Case:
     # TLS, and a user with the permissions of docs/guide/failover.md.
     is_secure: bool = False
     sentinel_without_auth: bool = False
-    # The nodes have no Sentinel port, and the clients get the Redis ports as their Sentinels.
+    # The clients get the Redis ports as their Sentinels.
     sentinel_at_redis_port: bool = False
-    # The nodes advertise a name and ports that are forwarded to their listen addresses.
-    has_nat: bool = False
+    # The nodes advertise a name instead of their IP address.
+    advertises_name: bool = False
     # The clients get only addresses, and none of the settings of docs/guide/failover.md.
     has_default_settings: bool = False
     # The longest permitted time without service after a kill.
     kill_seconds_max: float = 5
-
-    @property
-    def has_sentinel_port(self) -> bool:
-        return not self.sentinel_at_redis_port and any(client.uses_sentinel for client in self.clients)
 
 
 SENTINEL = tuple(Client(library, "sentinel") for library in ("redis-py", "ioredis", "node-redis"))
@@ -73,7 +69,7 @@ PLAIN = {
     "redis-port": Case("standalone", SENTINEL, ("killed",), sentinel_at_redis_port=True),
     "php-ruby-sentinel": Case("standalone", DEBIAN_SENTINEL),
     "php-ruby-cluster": Case("cluster", DEBIAN_CLUSTER),
-    "nat": Case("cluster", SENTINEL + CLUSTER, ("killed",), has_nat=True),
+    "nat": Case("cluster", SENTINEL + CLUSTER, ("killed",), advertises_name=True),
     "sentinel-defaults": Case("standalone", SENTINEL, ("killed",), has_default_settings=True),
     # By default, node-redis waits for 5 s before it asks for the slots again.
     "cluster-defaults": Case("cluster", CLUSTER, ("killed",), has_default_settings=True, kill_seconds_max=15),

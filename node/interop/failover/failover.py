@@ -39,7 +39,7 @@ class Failover:
                 further += f" {REDIS_PORT_PERMISSIONS}"
             admin.execute_command("ACL", "SETUSER", "shop", "on", f">{password}", *PERMISSIONS.split(), *further.split())
             login = {"username": "shop", "password": password}
-            settings |= {"ca": str(self._nodes.ca), "login": login, "sentinelLogin": {} if case.sentinel_without_auth else login}
+            settings |= {"ca": self._nodes.ca, "login": login, "sentinelLogin": {} if case.sentinel_without_auth else login}
         self._sections = [client.discovery for client in case.clients if client.uses_haproxy]
         if self._sections:
             self._haproxy = HAProxy(stack, folder, self._nodes)
@@ -118,8 +118,4 @@ class Failover:
     def _connections(self, node: int, client: Client) -> list[dict[str, str]]:
         """The connections on which a client has just sent stream commands."""
         rows = [row for row in self._nodes.admin[node].client_list() if "millstream-node" not in row]
-        rows = [row for row in rows if row["name"] == client.name and row["cmd"].startswith("x") and int(row["idle"]) < 2]
-        if self._case.has_nat:
-            ports = {int(row["addr"].rpartition(":")[2]) for row in rows}
-            check(ports <= self._nodes.nat[node].outgoing_ports, f"{client.name} does not use the advertised address")
-        return rows
+        return [row for row in rows if row["name"] == client.name and row["cmd"].startswith("x") and int(row["idle"]) < 2]

@@ -8,7 +8,9 @@ from pathlib import Path
 
 from launcher import HOST, free_port, start
 from nodes import Nodes
-from support import HERE, check
+from support import check
+
+SHIPPED = Path(__file__).resolve().parents[3] / "deploy/haproxy/haproxy.cfg"
 
 
 class HAProxy:
@@ -27,7 +29,7 @@ class HAProxy:
             node = int(found[1])
             return f"server node-{node} {HOST}:{nodes.ports[node]}" + (f" port {nodes.http_ports[node]}" if found[2] else "")
 
-        text = (HERE / "../../../deploy/haproxy/haproxy.cfg").read_text()
+        text = SHIPPED.read_text()
         text = re.sub(r"stats socket \S+", lambda _: f"stats socket {self._socket}", text)
         text, sections = re.subn(r"listen (\w+)\n +bind \S+", bind, text)
         text, servers = re.subn(r"server node-(\d) \S+( port \d+)?", server, text)

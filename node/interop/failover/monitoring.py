@@ -52,9 +52,9 @@ def check_exporter(stack: ExitStack, folder: Path, nodes: Nodes, node: int) -> N
     for _ in range(ERRORS):
         with suppress(redis.ResponseError):
             admin.xlen("greeting")
-    cpu_before = cpu_seconds(nodes.processes[node].pid)
+    cpu_before = cpu_seconds(nodes.dev.pid(node))
     after = wait_for("the exporter", lambda: scrape(port))
-    cpu_after = cpu_seconds(nodes.processes[node].pid)
+    cpu_after = cpu_seconds(nodes.dev.pid(node))
 
     expected = {
         "redis_up": 1,

@@ -79,7 +79,7 @@ for library in $debian_libraries; do prepare_debian_library "$library"; done
 servers_find_redis
 servers_build
 
-FAILOVER_WORK=$work MILLSTREAM_NODE=$SERVERS_NODE REDIS_CLI=$(dirname "$SERVERS_REDIS")/redis-cli \
-  "$python" -u "$suite/suite.py" "$@" </dev/null &
+FAILOVER_WORK=$work MILLSTREAM_NODE=$SERVERS_NODE MILLSTREAM_CLI=$(dirname "$SERVERS_NODE")/millstream \
+  REDIS_CLI=$(dirname "$SERVERS_REDIS")/redis-cli "$python" -u "$suite/suite.py" "$@" </dev/null &
 suite_pid=$!
 wait "$suite_pid"

@@ -48,7 +48,7 @@ def print_table(times: Times) -> None:
 
 
 def print_logs(folder: Path) -> None:
-    for log in sorted(folder.glob("*.log")):
+    for log in sorted([*folder.glob("*.log"), *folder.glob("nodes/*.log")]):
         lines = [line for line in log.read_text(errors="replace").splitlines() if not re.match(r"\S+ (added|received) ", line)]
         print(f"the end of {log.name}:", *(f"  {line[:200]}" for line in lines[-8:]), sep="\n")
 

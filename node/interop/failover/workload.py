@@ -18,8 +18,9 @@ from pathlib import Path
 
 from cases import Client
 from launcher import ENVIRONMENT, start
-from support import HERE, check
+from support import check
 
+HERE = Path(__file__).resolve().parent
 WORK = Path(os.environ["FAILOVER_WORK"])
 NODE_PROGRAMS = WORK / "node"
 COMMANDS: dict[str, Sequence[str | Path]] = {

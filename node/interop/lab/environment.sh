@@ -9,6 +9,6 @@ source "$lab/../redis/install.sh"
 # Installs redis-py, or the file `lab_requirements`, and replaces the script by Python with these arguments.
 lab_python() {
   python_install "${lab_requirements:-$lab/requirements.txt}"
-  MILLSTREAM_CLI=$(cluster_binary millstream) PYTHONPATH=$lab:$lab/../common:$lab/../failover PYTHONDONTWRITEBYTECODE=1 \
+  MILLSTREAM_CLI=$(cluster_binary millstream) PYTHONPATH=$lab:$lab/../common PYTHONDONTWRITEBYTECODE=1 \
     exec "$python_folder/bin/python" -u "$@"
 }

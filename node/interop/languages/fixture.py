@@ -6,20 +6,18 @@ the first one of an order that ends with "busy". Otherwise it prints the order a
 """
 
 import os
+import signal
 import subprocess
 import tempfile
-import threading
 import unittest
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import grpc
 import launcher
 from cases import Case
 from checker import MAX_DELIVERIES
-from millstream.admin.v1.cluster_service_pb2 import TransferLeaderRequest
-from millstream.admin.v1.cluster_service_pb2_grpc import ClusterServiceStub
 from nodes import Nodes
+from support import wait_for
 
 ROOT = Path(__file__).resolve().parents[3]
 WORK = Path(os.environ["LANGUAGES_WORK"])
@@ -30,34 +28,22 @@ ORDERLY_CHANGES = ("transferred", "stopped")
 class GrpcNodes(Nodes):
     @property
     def endpoints(self):
-        return [f"{launcher.HOST}:{port}" for port in self._cluster.grpc_ports.values()]
+        return self.dev.endpoints.split(",")
 
     @contextmanager
     def fault(self, kind, node):
         """Also applies one of `ORDERLY_CHANGES`."""
-        self._repaired = threading.Event()
-        try:
-            if kind == "transferred":
-                with grpc.insecure_channel(self.endpoints[node - 1]) as channel:
-                    ClusterServiceStub(channel).TransferLeader(TransferLeaderRequest(node_id=node % 3 + 1), timeout=60)
+        if kind == "transferred":
+            self.dev.do(f"cluster transfer {node % 3 + 1} --timeout=60s")
+            yield
+        elif kind == "stopped":
+            os.kill(self.dev.pid(node), signal.SIGTERM)
+            wait_for(f"the end of node {node}", lambda: self.dev.pid(node) is None)
+            yield
+            self.dev.do("dev heal")
+        else:
+            with super().fault(kind, node):
                 yield
-            elif kind == "stopped":
-                self.processes[node].terminate()
-                self.processes[node].wait(60)
-                # This only keeps the node down, and starts it afterwards.
-                with super().fault("killed", node):
-                    yield
-            else:
-                with super().fault(kind, node):
-                    yield
-        finally:
-            self._repaired.set()
-
-    def _is_blocked(self, *connection):
-        # A long partition blocks hundreds of connections. If their threads polled, they would starve the healthy ones.
-        if super()._is_blocked(*connection):
-            self._repaired.wait()
-        return False
 
 
 class ClusterCase(unittest.TestCase):

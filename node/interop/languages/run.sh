@@ -63,9 +63,9 @@ clean_up() {
   local status=$?
   trap - EXIT
   trap '' INT TERM
-  # `timeout` leads a process group, which contains the nodes and the programs.
+  # `timeout` leads a process group, which contains the programs and `millstream dev`, whose nodes end with it.
   [[ -z $tests_pid ]] || kill -KILL -- "-$tests_pid" 2>/dev/null || true
-  if ((status != 0 && status != 77)); then tail -n 10 "$work"/*/*.log >&2 2>/dev/null || true; fi
+  if ((status != 0 && status != 77)); then tail -n 10 "$work"/*/{,nodes/}*.log >&2 2>/dev/null || true; fi
   rm -rf "$work"
   exit "$status"
 }
@@ -165,7 +165,8 @@ prepare_contract() {
 
 # Runs Python with these arguments. After a failure, the script goes on, and ends with 1.
 run_tests() {
-  GORACE=halt_on_error=1 LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
+  GORACE=halt_on_error=1 LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) MILLSTREAM_CLI=$(cluster_binary millstream) \
+    PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
     PYTHONPATH=$suite:$suite/../common:$suite/../failover:$work/python-package \
     timeout 900 "$python" -W ignore::ResourceWarning "$@" </dev/null &
   tests_pid=$!

@@ -78,7 +78,7 @@ class SecureJava(ClusterCase):
         cls.nodes.leader()
 
     def produce(self, password):
-        variables = {"MILLSTREAM_TLS_CA": str(self.nodes.ca), "MILLSTREAM_USER": "admin", "MILLSTREAM_PASSWORD": password}
+        variables = {"MILLSTREAM_TLS_CA": self.nodes.ca, "MILLSTREAM_USER": "admin", "MILLSTREAM_PASSWORD": password}
         command = [*COMMANDS["java"], "produce", ",".join(self.nodes.endpoints), "orders"]
         environment = launcher.ENVIRONMENT | variables
         return subprocess.run(command, input="1 tea\n", env=environment, capture_output=True, text=True, timeout=90)

@@ -6,9 +6,9 @@ from contextlib import ExitStack
 
 import launcher
 import redis
+from dev import CLI
 from fixture import COMMANDS, ClusterCase
 from forwarder import Forwarder
-from nodes import PROGRAM
 from support import check, wait_for
 
 LIBRARIES = [name for name in COMMANDS if name in ("rust", "python", "typescript", "go")]
@@ -44,7 +44,7 @@ def process_order(applications):
 
 
 def cli(endpoint, *words):
-    command = [PROGRAM.with_name("millstream"), f"--endpoints={endpoint}", *words]
+    command = [*CLI, f"--endpoints={endpoint}", *words]
     return subprocess.run(
         command, env=launcher.ENVIRONMENT, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120
     )
@@ -53,10 +53,9 @@ def cli(endpoint, *words):
 class OneAddress(ClusterCase):
     def test_clients_leave_a_node_that_is_cut_off(self):
         leader = self.nodes.leader()
-        ports = {node: int(endpoint.rpartition(":")[2]) for node, endpoint in enumerate(self.nodes.endpoints, 1)}
+        ports = self.nodes.ports_of("grpc")
         # Like a Service of Kubernetes, it leaves its connections alone.
-        balancer = Forwarder(ports[leader])
-        self.addCleanup(balancer.close)
+        balancer = Forwarder(self.enterContext(ExitStack()), ports[leader])
         for name in COMMANDS:
             self.create_group(name, lease_ms=5000)
         applications = [Application(self, name, [f"{launcher.HOST}:{balancer.port}"]) for name in COMMANDS]
@@ -88,7 +87,7 @@ class TwoSites(ClusterCase):
         applications = [Application(self, name, self.endpoints) for name in LIBRARIES]
         consumed = self.folder / "consumed"
         consumed.touch()
-        consume = [PROGRAM.with_name("millstream"), f"--endpoints={first},{second}", "consume", CONSUME, "billing"]
+        consume = [*CLI, f"--endpoints={first},{second}", "consume", CONSUME, "billing"]
         launcher.start(self.enterContext(ExitStack()), [*consume, f"--exec=cat >> {consumed}"], self.folder / "consume.log")
         self.redis.xadd(CONSUME, {"order": "before"})
         process_order(applications)

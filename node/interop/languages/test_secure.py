@@ -3,6 +3,7 @@
 import base64
 import re
 import subprocess
+from pathlib import Path
 
 import grpc
 import launcher
@@ -63,7 +64,7 @@ class Secure(ClusterCase):
         option = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', (ROOT / "docs/guide/grpc.md").read_text()).groups()
         header = ("authorization", "Basic " + base64.b64encode(f"admin:{self.nodes.password}".encode()).decode())
         login = grpc.metadata_call_credentials(lambda _, done: done((header,), None))
-        credentials = grpc.composite_channel_credentials(grpc.ssl_channel_credentials(self.nodes.ca.read_bytes()), login)
+        credentials = grpc.composite_channel_credentials(grpc.ssl_channel_credentials(Path(self.nodes.ca).read_bytes()), login)
         return self.enterContext(grpc.secure_channel("ipv4:" + ",".join(self.nodes.endpoints), credentials, [option]))
 
     def refusal(self, method, request):

@@ -181,7 +181,7 @@ def finds_the_cluster_at_the_endpoints(servers: Servers) -> None:
 
 def a_delayed_transaction_has_no_effect(servers: Servers) -> None:
     source, node = servers.redis(), servers.node()
-    client, proxy = source.client(), servers.enter_context(DelayingProxy(node.port, b"outdated"))
+    client, proxy = source.client(), DelayingProxy(servers, node.port, b"outdated")
     migration = Migration(servers, source.url, f"redis://{HOST}:{proxy.port},{HOST}:{node.port}", *FOLLOW)
     client("SET", "k", "outdated")
     wait_for("the transaction is delayed", lambda: proxy.delayed)

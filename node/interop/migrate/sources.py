@@ -23,7 +23,7 @@ def reads_a_cluster_behind_one_address(servers: Servers) -> None:
     clients = [primary.client() for primary in primaries]
     for client, key in zip(clients, CLUSTER_KEYS, strict=True):
         client("SET", key, 1)
-    proxy = servers.enter_context(RotatingProxy([primary.port for primary in primaries]))
+    proxy = RotatingProxy(servers, [primary.port for primary in primaries])
     migration = Migration(servers, f"redis://{HOST}:{proxy.port}", node.url, *FOLLOW)
     migration.await_passes()
     assert proxy.connections > 1 and node.client()("EXISTS", *CLUSTER_KEYS) == 3

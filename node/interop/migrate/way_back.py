@@ -143,7 +143,7 @@ def a_handover_continues_after_a_failure(servers: Servers) -> None:
     client("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
     client("XSCHEDULE", "ADD", "s", "DELAY", HOUR_MS, "n", 0)
     # The retries need two transactions, and the last one has this id.
-    proxy = servers.enter_context(DelayingProxy(redis.port, f"{count}-{count + 1}".encode()))
+    proxy = DelayingProxy(servers, redis.port, f"{count}-{count + 1}".encode())
     urls = f"redis://{HOST}:{proxy.port},{HOST}:{redis.port}"
     Migration(servers, node.url, urls, "--retries", "append", "--append-scheduled").end()
     assert proxy.delayed and work(target, "s", "g") == [*range(1, count + 1), 0]

@@ -37,5 +37,5 @@ cp -r "$examples"/orders-express/{src,*.json,index.html} "$work/express"
 # shellcheck disable=SC2119 # nothing else to build
 cluster_build
 SERVICES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
-  PYTHONPATH=$suite:$suite/../common:$suite/../failover:$work/package \
+  PYTHONPATH=$suite:$suite/../common:$work/package \
   timeout --kill-after=5 900 "$python_folder/bin/python" -m unittest --verbose test_services "$@"

@@ -77,7 +77,7 @@ install -D -t "$work/programs" "$(cluster_binary millstream)" "$(cluster_binary 
 build_go_worker
 
 export MILLSTREAM_NODE MILLSTREAM_CLI=$work/programs/millstream
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common:$here/../archive:$here/../lab:$here/../disks
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common:$here/../archive:$here/../disks
 # Apart from the ports of other suites, which could take a port while its server is down.
 export FIRST_PORT=${FIRST_PORT:-$((18000 + $$ % 20 * 50))}
 python_install "$here/../archive/requirements.txt"

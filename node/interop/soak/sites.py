@@ -92,10 +92,7 @@ class FirstSite(Site):
         self._program.chmod(0o700)
 
     def pid(self, node: int) -> int | None:
-        try:
-            return int(self.data[node].with_suffix(".pid").read_text())
-        except FileNotFoundError:
-            return None
+        return self.lab.pid(node)
 
     def restart(self, node: int) -> None:
         self.configure()
@@ -141,7 +138,12 @@ class Sites:
         for name in ("store", "first", "second"):
             (folder / name).mkdir()
         self.store = Seaweed(stack, folder=folder / "store")
-        flags, url = [*secure(folder / "certs"), *self.store.flags, *LIMITS], self.store.url
+        security, login = launcher.secure(folder / "certs")
+        token = folder / "certs/metrics-token"
+        token.write_text(METRICS_TOKEN)
+        # A variable, because the last release refuses the flag for the token.
+        launcher.ENVIRONMENT.update(login, MILLSTREAM_METRICS_TOKEN_FILE=str(token))
+        flags, url = [*security, *self.store.flags, *LIMITS], self.store.url
         self.first = FirstSite(stack, folder / "first", [*flags, f"--archive={url}/first"])
         eventually("a base", lambda: any(status["bases"] for status in self.first.cli("archive", "status", code=None)))
         self.second = SecondSite(stack, folder / "second", [*flags, f"--archive={url}/second", f"--standby-of={url}/first"])
@@ -169,22 +171,3 @@ class Sites:
         for site, node in down:
             site.restart(node)
         assert not down, f"nodes were down without a fault: {[(site.name, node) for site, node in down]}"
-
-
-def secure(certs: Path) -> list[str]:
-    """Follows docs/operations/security.md. Logs the command line in as the administrator, and returns the nodes' flags."""
-    run("MILLSTREAM_CLI", "certs", certs, "--hosts", HOST)
-    password = secrets.token_hex(32)
-    (certs / "admin").write_text(f"admin:{password}")
-    launcher.ENVIRONMENT.update(MILLSTREAM_TLS_CA=str(certs / "ca.pem"), MILLSTREAM_USER="admin", MILLSTREAM_PASSWORD=password)
-    (certs / "metrics-token").write_text(METRICS_TOKEN)
-    # A variable, because the previous release refuses the flag.
-    launcher.ENVIRONMENT.update(MILLSTREAM_METRICS_TOKEN_FILE=str(certs / "metrics-token"))
-    files = {
-        "tls-ca": "ca.pem",
-        "peer-tls-ca": "ca.pem",
-        "tls-cert": f"{HOST}.pem",
-        "tls-key": f"{HOST}-key.pem",
-        "admin-file": "admin",
-    }
-    return [f"--{flag}={certs / name}" for flag, name in files.items()]

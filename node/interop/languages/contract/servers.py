@@ -10,9 +10,9 @@ from pathlib import Path
 
 import launcher
 import redis
+from dev import connect
+from forwarder import Forwarder
 from launcher import HOST, free_port
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 from support import check, wait_for
 
 ROOT = Path(__file__).resolve().parents[4]
@@ -29,8 +29,7 @@ class Nodes:
         self.endpoints = ",".join(f"{HOST}:{port}" for port in self._cluster.grpc_ports.values())
         self.http_ports = {node: free_port() for node in self._cluster.ids}
         self.processes = {}
-        options = {"protocol": 2, "decode_responses": True, "socket_timeout": 60, "retry": Retry(NoBackoff(), 0)}
-        self.redis = stack.enter_context(redis.Redis(HOST, self._cluster.resp_ports[1], **options, **redis_options))
+        self.redis = stack.enter_context(connect(f"{HOST}:{self._cluster.resp_ports[1]}", 60, **redis_options))
         self.start(*self._cluster.ids)
 
     def start(self, *nodes):
@@ -76,46 +75,28 @@ class TlsNode(Nodes):
             (self._folder / name).write_text((self._folder / ca / source).read_text())
 
 
-class SlowLink:
-    """A relay to a port. All its connections share 1 Mbit/s in each direction. `passed` counts the bytes."""
+class SlowLink(Forwarder):
+    """All its connections share 1 Mbit/s in each direction. `passed` counts the bytes."""
 
     BYTES_PER_SECOND = 125_000
+    PACKET_BYTES = 8192
 
     def __init__(self, stack, port):
-        self._target = (HOST, port)
-        self._listener = stack.enter_context(socket.create_server((HOST, free_port())))
-        stack.callback(self._listener.shutdown, socket.SHUT_RDWR)
-        self.endpoint = f"{HOST}:{self._listener.getsockname()[1]}"
         self.passed = {"up": 0, "down": 0}
         self._free_at = {"up": 0, "down": 0}
         self._lock = threading.Lock()
-        threading.Thread(target=self._accept, daemon=True).start()
+        super().__init__(stack, port)
+        self.endpoint = f"{HOST}:{self.port}"
 
-    def _accept(self):
-        with suppress(OSError):
-            while True:
-                threading.Thread(target=self._relay, args=[self._listener.accept()[0]], daemon=True).start()
-
-    def _relay(self, client):
-        with client, suppress(OSError), socket.create_connection(self._target) as server:
-            down = threading.Thread(target=self._copy, args=[server, client, "down"], daemon=True)
-            down.start()
-            self._copy(client, server, "up")
-            down.join()
-
-    def _copy(self, source, target, direction):
-        with suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(8192):
-                with self._lock:
-                    # A thread that wakes late may catch up, so a loaded machine does not lower the rate.
-                    due = max(self._free_at[direction], time.monotonic() - 0.2) + len(data) / self.BYTES_PER_SECOND
-                    self._free_at[direction] = due
-                    self.passed[direction] += len(data)
-                time.sleep(max(0, due - time.monotonic()))
-                target.sendall(data)
-        with suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
+    def relay(self, connection, is_request, packet):
+        direction = "up" if is_request else "down"
+        with self._lock:
+            # A thread that wakes late may catch up, so a loaded machine does not lower the rate.
+            due = max(self._free_at[direction], time.monotonic() - 0.2) + len(packet) / self.BYTES_PER_SECOND
+            self._free_at[direction] = due
+            self.passed[direction] += len(packet)
+        time.sleep(max(0, due - time.monotonic()))
+        super().relay(connection, is_request, packet)
 
 
 def substitute(text, pattern, replacement):

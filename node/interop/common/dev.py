@@ -18,10 +18,11 @@ CLI = [os.environ["MILLSTREAM_CLI"], "--output=json"]
 TIMEOUT_SECONDS = 120
 
 
-def connect(address: str, timeout: float = TIMEOUT_SECONDS) -> redis.Redis:
-    """A client that sends only the commands of its caller, each of them once."""
-    options = {"protocol": 2, "driver_info": None, "retry": Retry(NoBackoff(), 0), "decode_responses": True}
-    return redis.Redis.from_url(f"redis://{address}", socket_timeout=timeout, **options)
+def connect(address: str, timeout: float = TIMEOUT_SECONDS, **options: Any) -> redis.Redis:
+    """A client that sends only the commands of its caller, each of them once. `options` are those of redis-py."""
+    host, port = address.split(":")
+    options |= {"protocol": 2, "driver_info": None, "retry": Retry(NoBackoff(), 0), "decode_responses": True}
+    return redis.Redis(host, int(port), socket_timeout=timeout, **options)
 
 
 def run(folder: Path, *arguments: object, **variables: str) -> subprocess.CompletedProcess[str]:
@@ -32,12 +33,12 @@ def run(folder: Path, *arguments: object, **variables: str) -> subprocess.Comple
 
 
 class Dev:
-    """A cluster that serves until `stack` closes."""
+    """A cluster that serves until `stack` closes. The nodes and all verbs get the `variables`."""
 
-    def __init__(self, stack: ExitStack, folder: Path, *options: object) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, *options: object, **variables: str) -> None:
         self.folder = folder
         log = folder / "dev.log"
-        environment = ENVIRONMENT | {"TMPDIR": str(folder)}
+        environment = ENVIRONMENT | {"TMPDIR": str(folder)} | variables
         self.process: subprocess.Popen[bytes] = start(
             stack, [*CLI, "dev", *options], log, stdout=subprocess.PIPE, cwd=folder, env=environment
         )
@@ -49,6 +50,7 @@ class Dev:
         status = json.loads(line)
         self.data_dir: Path = folder / status["data_dir"]
         self.endpoints: str = status["endpoints"]
+        self._variables = variables | {"MILLSTREAM_LOCAL_DIR": str(self.data_dir), "MILLSTREAM_ENDPOINTS": self.endpoints}
         # By their numbers, as they were at the start.
         self.nodes: dict[int, Any] = {node["node"]: node for node in status["nodes"]}
 
@@ -59,7 +61,7 @@ class Dev:
 
     def attempt(self, line: str) -> subprocess.CompletedProcess[str]:
         """Runs a verb of `millstream` on this cluster."""
-        return run(self.folder, *line.split(), MILLSTREAM_LOCAL_DIR=str(self.data_dir), MILLSTREAM_ENDPOINTS=self.endpoints)
+        return run(self.folder, *line.split(), **self._variables)
 
     def do(self, line: str) -> Any:
         """Runs a verb that must succeed, and returns the first line of its output."""
@@ -67,6 +69,13 @@ class Dev:
         if done.returncode != 0:
             raise RuntimeError(f"exit code {done.returncode} of `{line}`: {done.stderr}")
         return json.loads(done.stdout.splitlines()[0])
+
+    def pid(self, node: int) -> int | None:
+        """None while the node is down."""
+        try:
+            return int((self.data_dir / f"{node}.pid").read_text())
+        except FileNotFoundError:
+            return None
 
     def leader(self) -> int | None:
         """The number of the leader, if all other nodes are followers in its term."""

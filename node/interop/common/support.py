@@ -2,10 +2,7 @@
 
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import TypeVar
-
-HERE = Path(__file__).resolve().parent
 
 T = TypeVar("T")
 
