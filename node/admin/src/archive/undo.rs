@@ -264,6 +264,10 @@ impl Admin {
             _ => {}
         }
         self.service.barrier(Freshness::Linearizable).await?;
+        // A leader of 0.7.0 would merge by earlier rules than those of the plan.
+        if self.replica.writes().lacks_version() {
+            return Err(refused("selection", "the cluster's upgrade is not finished; upgrade its leader first"));
+        }
         Ok(())
     }
 

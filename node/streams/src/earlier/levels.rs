@@ -6,6 +6,7 @@
 use crate::commands::values::{KeyWrite, StringWrite, ValueWrite};
 use crate::commands::{BatchMode, Command, Reply, WriteValues};
 use crate::levels::{VERSION_0_7, VERSION_0_8};
+use crate::state::meta::Meta;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::rules::Rules;
 
@@ -59,6 +60,13 @@ fn level_of_write(operation: &ValueWrite) -> u32 {
         | ValueWrite::Bit(_)
         | ValueWrite::Field(_) => VERSION_0_4,
         _ => WITH_VALUES,
+    }
+}
+
+impl Meta {
+    /// The level of the row with the origin, or of the hold. At a promotion, nodes of two versions must write the same one.
+    pub(crate) fn level_after_restore(&self, is_held: bool) -> Option<u32> {
+        self.feature_level.max(Some(if is_held { VERSION_0_5 } else { VERSION_0_4 }))
     }
 }
 

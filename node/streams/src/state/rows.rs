@@ -102,6 +102,7 @@ impl NewCluster {
         let meta = Meta {
             cluster_id: Some(cluster_id),
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
+            feature_level: meta.level_after_restore(hold.is_some()),
             hold: hold.map(Box::new),
             // It concerns the files of the earlier cluster.
             finalization: None,
