@@ -4,8 +4,8 @@
 //! [barrier](crate::Service::barrier).
 
 use millstream_streams::{
-    ClusterLimits, ConsumerName, EntryId, GroupName, Guard, Key, KeyspaceEvents, ReadGroup, Refusal, RequestKeyMemory,
-    State, StreamName,
+    ClusterLimits, Command, ConsumerName, EntryId, GroupName, Guard, Key, KeyspaceEvents, ReadGroup, Refusal,
+    RequestKeyMemory, State, StreamName,
 };
 
 use crate::LocalNode;
@@ -144,8 +144,10 @@ impl LocalNode<'_> {
         Ok(info.policy.and_then(|policy| policy.lease_ms))
     }
 
-    pub fn has_quotas(self) -> bool {
-        self.with_state(|state| state.quotas().next().is_some())
+    /// Returns true if a quota applies to a key of these commands.
+    pub fn has_quota<'c>(self, commands: impl Iterator<Item = &'c Command>) -> bool {
+        let mut keys = commands.flat_map(Command::keys);
+        self.with_state(|state| state.quotas().next().is_some() && keys.any(|key| state.has_quota(key)))
     }
 
     /// Returns true if a quota would refuse a group read of this consumer.

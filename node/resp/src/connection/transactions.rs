@@ -57,8 +57,8 @@ pub(super) struct Transaction {
     guards: Vec<Guard>,
     /// Approximate memory of the commands.
     pub(super) bytes: usize,
-    /// The cluster had a quota at EXEC.
-    has_quotas: bool,
+    /// One of its keys had a quota at EXEC.
+    has_quota: bool,
 }
 
 /// The reply to an EXEC that has had no effect because of this error.
@@ -151,7 +151,7 @@ impl Transaction {
     pub(super) fn to_command(&self) -> Command {
         let mut command = call::transaction(self.operations(), self.guards.clone());
         // A quota must judge the transaction as a whole. The faster mode would let it refuse single operations.
-        if self.has_quotas
+        if self.has_quota
             && let Command::Batch(Batch { mode: mode @ BatchMode::ContinueOnError, .. }) = &mut command
         {
             *mode = BatchMode::Transaction { wants_more: Vec::new() };
@@ -272,8 +272,8 @@ impl Connection {
         let specs = multi.queued.iter().map(|(found, _)| *found).collect();
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
         let slots = slots.collect::<Parsed<_>>().map_err(|limit| Resp::Error(discarded(&limit.text)))?;
-        let has_quotas = self.server.service.node().has_quotas();
-        let mut transaction = Transaction { slots, specs, guards, bytes: multi.bytes, has_quotas };
+        let mut transaction = Transaction { slots, specs, guards, bytes: multi.bytes, has_quota: false };
+        transaction.has_quota = self.server.service.node().has_quota(transaction.commands());
         transaction.set_versions_of_scripts(self.version);
         Ok(transaction)
     }

@@ -131,12 +131,12 @@ impl Keyspace {
     fn count_streams_again(&mut self) {
         if !self.quotas().is_empty() {
             let covered = self.objects.values().filter(|it| self.quotas().find(it.info.key.as_bytes()).is_some());
-            self.count_streams(covered.map(|it| it.info.incarnation).collect());
+            self.count_streams(&covered.map(|it| it.info.incarnation).collect::<Vec<_>>());
         }
     }
 
-    fn count_streams(&mut self, incarnations: Vec<u64>) {
-        for incarnation in incarnations {
+    fn count_streams(&mut self, incarnations: &[u64]) {
+        for &incarnation in incarnations {
             if let Some(object) = object_mut(&mut self.objects, incarnation) {
                 object.count_for_quota(&mut self.values.quotas);
             }
@@ -150,10 +150,13 @@ impl Keyspace {
         if self.quotas().is_empty() && self.changes.opened_with_quota.is_empty() {
             return;
         }
-        let opened = std::mem::take(&mut self.changes.opened_with_quota);
+        let mut opened = std::mem::take(&mut self.changes.opened_with_quota);
         if self.quotas().counts_everything {
-            self.count_streams(opened);
+            self.count_streams(&opened);
             self.values.quotas.update_bases();
         }
+        // The next request needs no new allocation.
+        opened.clear();
+        self.changes.opened_with_quota = opened;
     }
 }

@@ -443,15 +443,6 @@ impl Command {
         }
     }
 
-    /// Returns true for a read or a claim that continues a large reply.
-    pub fn is_continuation(&self) -> bool {
-        matches!(
-            self,
-            Command::ReadGroup(ReadGroup { is_continuation: true, .. })
-                | Command::Claim(Claim { is_continuation: true, .. })
-        )
-    }
-
     /// Returns true if a user needs a permission for the command.
     pub fn needs_permission(&self) -> bool {
         self.scope() != Scope::Node
