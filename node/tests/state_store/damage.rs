@@ -219,9 +219,13 @@ fn a_damaged_byte_is_never_served() {
 
         let path = main_file(directory.path(), engine);
         let mut content = std::fs::read(&path).expect("reads");
-        let at = content.windows(needle.len()).position(|bytes| bytes == needle).expect("the value is in the file");
+        // A file can also have outdated copies of a page.
+        let places: Vec<usize> = (0..content.len()).filter(|at| content[*at..].starts_with(needle)).collect();
+        assert!(!places.is_empty(), "the value is in the file");
         // sled verifies a checksum of each of its messages. The next test covers damage that this does not detect.
-        content[at + 5] ^= 1;
+        for at in places {
+            content[at + 5] ^= 1;
+        }
         std::fs::write(&path, content).expect("writes");
 
         let found = open(directory.path(), engine).and_then(|(_dir, store)| store.get(b"row"));
