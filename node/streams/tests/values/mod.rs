@@ -263,7 +263,7 @@ fn copies_of_streams_count_as_used_until_their_transaction_ends() {
     let mut machine = Machine::with_small_transactions();
     machine.limit_memory(1 << 20);
     machine.ask(&format!("XADD s 1 f {}", "x".repeat(LARGE_BYTES)));
-    let outcomes = machine.exec(&vec!["COPY s copy REPLACE"; FITTING + 2]).expect("applied");
+    let outcomes = machine.exec(&["COPY s copy REPLACE"; FITTING + 2]).expect("applied");
     assert_eq!(before_out_of_memory(&outcomes), Some(FITTING));
 }
 
