@@ -48,9 +48,10 @@ fn for_guess(verbs: &[&str], guess: &str) -> Option<&'static str> {
 /// The hint for a call that no node has executed in time.
 pub(crate) fn for_outage(error: &Error) -> Option<&'static str> {
     match error {
-        Error::Unavailable { reason: Some(ErrorReason::NoLeader), .. } => {
-            Some("a majority of the nodes must run and reach each other; `millstream cluster health` shows which do")
-        }
+        Error::Unavailable { reason: Some(ErrorReason::NoLeader), .. } => Some(
+            "a majority of the nodes must run and reach each other, and all of them at the first start; `millstream cluster \
+                 health` shows which do",
+        ),
         Error::Deadline => Some("check `millstream cluster health`; for large entries on a slow link, raise --timeout"),
         _ => None,
     }

@@ -87,6 +87,9 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (kind, _) in Kind::ALL {
         let texts = match kind {
+            Kind::Leader if cluster.leader_id.is_none() && cluster.members.is_empty() && !facts.is_empty() => {
+                vec!["no node that answers has a cluster; a new one forms only when all initial members run".to_owned()]
+            }
             Kind::Leader => only_if(cluster.leader_id.is_none(), "no node that answers knows a leader"),
             Kind::Writes => Vec::from_iter(cluster.refused_writes()),
             Kind::Member => {

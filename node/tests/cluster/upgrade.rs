@@ -8,7 +8,7 @@ use millstream_proto::internal::v1::{Envelope, StoredRequest};
 use millstream_streams::Rules;
 use millstream_streams::levels::{FEATURE_LEVEL, Version};
 
-use super::problems::wait_for_problems;
+use super::problems::{problems, wait_for_problems};
 use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, channel_to, peer, run, with_stable_leader};
 
@@ -92,6 +92,8 @@ fn a_new_cluster_waits_for_all_members_and_has_the_newest_formats_despite_the_fl
     // No event shows that nothing happens. A slow machine can only make this pass.
     std::thread::sleep(Duration::from_secs(7));
     assert_eq!(cluster.status(1).members.len(), 0);
+    let reported = problems(&cluster, 2);
+    assert!(reported.iter().any(|problem| problem.contains("only when all initial members run")), "{reported:?}");
 
     cluster.boot(3).expect("it starts");
     for id in 1..=3 {
