@@ -5,7 +5,7 @@ import threading
 from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
-from launcher import HOST, free_port
+from launcher import HOST
 
 
 class Connection(NamedTuple):
@@ -20,9 +20,9 @@ class Forwarder:
     PACKET_BYTES = 1 << 16
 
     def __init__(self, stack: ExitStack, target: int) -> None:
-        self.port = free_port()
         self.target = target
-        listener = stack.enter_context(socket.create_server((HOST, self.port)))
+        listener = stack.enter_context(socket.create_server((HOST, 0)))
+        self.port: int = listener.getsockname()[1]
         stack.callback(listener.shutdown, socket.SHUT_RDWR)
         threading.Thread(target=self._accept, args=(listener,), daemon=True).start()
 
