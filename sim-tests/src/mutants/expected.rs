@@ -34,7 +34,7 @@ table! {
     TruncateOneTooMany: NodesKeepRunning, ["truncation_then_power_loss"];
     SegmentNameNotSynced: CommittedIsDurable, [];
     SegmentHeaderNotSynced: NodesStart, ["crash_between_rename_and_directory_sync"];
-    TornTailAccepted: CommittedIsDurable, ["torn_batches"];
+    TornTailAccepted: NodesStart, ["torn_batches"];
     SyncedDamageCut: LeaderCompleteness, ["damaged_log_does_not_vote"];
     FsyncErrorIgnored: CommittedIsDurable, ["sync_fails_on_the_leader"];
     FsyncTriedAgain: CommittedIsDurable, ["sync_fails_on_the_leader"];
