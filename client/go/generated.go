@@ -26,7 +26,7 @@ type Policy struct {
 	// libraries require it.
 	Lease time.Duration `pb:"lease_ms"`
 
-	// The pause between a failed delivery and the next one. Nil: no pause.
+	// The pause between a failed delivery and the next one. Nil: one second at first, and at most one minute.
 	Backoff *Backoff `pb:"backoff"`
 
 	// An entry becomes a dead letter when this many deliveries have failed. Requires DeadLetterStream.
@@ -46,7 +46,7 @@ type Policy struct {
 	MaxInFlightPerConsumer int64 `pb:"max_in_flight_per_consumer"`
 
 	// Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
-	// together. Requires Backoff.
+	// together.
 	JitterPercent int64 `pb:"jitter_percent"`
 
 	// Stops the deliveries while they all fail. Nil: they continue.
@@ -78,11 +78,11 @@ type Policy struct {
 	MaxWait time.Duration `pb:"max_wait_ms"`
 
 	// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
-	// value has none. Requires DeadLetterStream.
+	// value, or with 0, has none. Requires DeadLetterStream.
 	DeadlineField string `pb:"deadline_field"`
 }
 
-// An exponential backoff.
+// An exponential backoff. If both pauses are 0, a failed entry is delivered again at once.
 type Backoff struct {
 	// The pause after the first delivery. It doubles after each further one.
 	Min time.Duration `pb:"min_ms"`
@@ -190,7 +190,9 @@ type Retention struct {
 	// Maximum size in bytes, as in StreamInfo.Bytes. Nil: no limit.
 	MaxBytes *int64 `pb:"max_bytes"`
 
-	// What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP.
+	// What happens to the groups' references. By default, entries that a group still needs are spared, and a stream
+	// without groups is trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE
+	// delete unfinished entries too.
 	References References `pb:"references"`
 }
 
@@ -200,7 +202,7 @@ type StreamSettings struct {
 	// millisecond part of the entry's id.
 	IdempotencyDuration time.Duration `pb:"idempotency_duration_s"`
 
-	// How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE).
+	// How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE).
 	IdempotencyKeysMax int64 `pb:"idempotency_keys_max"`
 
 	// Which entries the server deletes by itself. Default: none.
@@ -215,7 +217,8 @@ type StreamChanges struct {
 	// See StreamSettings. A change of the value discards all remembered keys of the stream.
 	IdempotencyKeysMax int64 `pb:"idempotency_keys_max"`
 
-	// Replaces the whole retention, including References. One without limits removes them.
+	// Replaces the limits of the retention. If it names no References, the present ones stay. One without limits removes
+	// the retention.
 	Retention *Retention `pb:"retention"`
 }
 

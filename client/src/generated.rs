@@ -70,7 +70,9 @@ pub struct Retention {
     pub max_age: Option<Duration>,
     /// Maximum size in bytes, as in StreamInfo.bytes. `None`: no limit.
     pub max_bytes: Option<u64>,
-    /// What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP.
+    /// What happens to the groups' references. By default, entries that a group still needs are spared, and a stream
+    /// without groups is trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and
+    /// DELETE delete unfinished entries too.
     pub references: References,
 }
 
@@ -215,7 +217,7 @@ pub struct Policy {
     /// A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
     /// libraries require it.
     pub lease: Option<Duration>,
-    /// The pause between a failed delivery and the next one. `None`: no pause.
+    /// The pause between a failed delivery and the next one. `None`: one second at first, and at most one minute.
     pub backoff: Option<PolicyBackoff>,
     /// An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`.
     pub max_deliveries: Option<u64>,
@@ -229,7 +231,7 @@ pub struct Policy {
     /// Maximum number of entries that one consumer has.
     pub max_in_flight_per_consumer: Option<u64>,
     /// Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
-    /// together. Requires `backoff`.
+    /// together.
     pub jitter_percent: Option<u64>,
     /// Stops the deliveries while they all fail. `None`: they continue.
     pub circuit_breaker: Option<CircuitBreaker>,
@@ -253,7 +255,7 @@ pub struct Policy {
     /// "expired": at most 30 days. Requires `dead_letter_stream`.
     pub max_wait: Option<Duration>,
     /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
-    /// without a value has none. Requires `dead_letter_stream`.
+    /// without a value, or with 0, has none. Requires `dead_letter_stream`.
     pub deadline_field: Option<Bytes>,
 }
 
@@ -416,7 +418,7 @@ impl Policy {
     }
 }
 
-/// An exponential backoff.
+/// An exponential backoff. If both pauses are 0, a failed entry is delivered again at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PolicyBackoff {
@@ -522,7 +524,7 @@ pub struct StreamSettings {
     /// How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
     /// the millisecond part of the entry's id.
     pub idempotency_duration: Duration,
-    /// How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE).
+    /// How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE).
     pub idempotency_keys_max: u32,
     /// Which entries the server deletes by itself. Default: none.
     pub retention: Retention,
@@ -1754,7 +1756,8 @@ impl ConfigureStream {
         self
     }
 
-    /// Replaces the whole retention, including `references`. One without limits removes them.
+    /// Replaces the limits of the retention. If it names no `references`, the present ones stay. One without limits
+    /// removes the retention.
     pub fn retention(mut self, retention: Retention) -> Self {
         self.0.retention = Some(Retention::into_message(retention));
         self
@@ -1941,6 +1944,10 @@ pub enum Finding {
     StreamFull,
     /// The filter of the group matches none of the newest entries.
     FilterMatchesNothing,
+    /// None of the newest entries has a field that the policy names, such as its ordering key.
+    FieldMissing,
+    /// The stream is far beyond its retention, because the group has not finished the oldest entries.
+    HoldsRetention,
 }
 
 impl Finding {
@@ -1973,6 +1980,8 @@ impl Finding {
             Self::TenantAtLimit => "tenant_at_limit",
             Self::StreamFull => "stream_full",
             Self::FilterMatchesNothing => "filter_matches_nothing",
+            Self::FieldMissing => "field_missing",
+            Self::HoldsRetention => "holds_retention",
         }
     }
 
@@ -2010,6 +2019,8 @@ impl From<pb::Finding> for Finding {
             pb::Finding::TenantAtLimit => Self::TenantAtLimit,
             pb::Finding::StreamFull => Self::StreamFull,
             pb::Finding::FilterMatchesNothing => Self::FilterMatchesNothing,
+            pb::Finding::FieldMissing => Self::FieldMissing,
+            pb::Finding::HoldsRetention => Self::HoldsRetention,
         }
     }
 }

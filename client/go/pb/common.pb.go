@@ -28,7 +28,7 @@ const (
 type References int32
 
 const (
-	// Same as KEEP, the default of Redis.
+	// In a trim or a deletion: same as KEEP, the default of Redis. In a retention: see Retention.references.
 	References_REFERENCES_UNSPECIFIED References = 0
 	// References are kept: a pending entry stays pending although it is deleted (KEEPREF).
 	References_REFERENCES_KEEP References = 1

@@ -21,6 +21,7 @@ import (
 const _ = grpc.SupportPackageIsVersion8
 
 const (
+	DeliveryService_DeclareQueue_FullMethodName         = "/millstream.v1.DeliveryService/DeclareQueue"
 	DeliveryService_SetPolicy_FullMethodName            = "/millstream.v1.DeliveryService/SetPolicy"
 	DeliveryService_GetPolicy_FullMethodName            = "/millstream.v1.DeliveryService/GetPolicy"
 	DeliveryService_PauseGroup_FullMethodName           = "/millstream.v1.DeliveryService/PauseGroup"
@@ -44,6 +45,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type DeliveryServiceClient interface {
+	// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
+	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
+	// stream and for the dead-letter stream.
+	DeclareQueue(ctx context.Context, in *DeclareQueueRequest, opts ...grpc.CallOption) (*DeclareQueueResponse, error)
 	// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
 	// dead-letter stream.
 	// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
@@ -117,6 +122,16 @@ type deliveryServiceClient struct {
 
 func NewDeliveryServiceClient(cc grpc.ClientConnInterface) DeliveryServiceClient {
 	return &deliveryServiceClient{cc}
+}
+
+func (c *deliveryServiceClient) DeclareQueue(ctx context.Context, in *DeclareQueueRequest, opts ...grpc.CallOption) (*DeclareQueueResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeclareQueueResponse)
+	err := c.cc.Invoke(ctx, DeliveryService_DeclareQueue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *deliveryServiceClient) SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyResponse, error) {
@@ -315,6 +330,10 @@ func (x *deliveryServiceConsumeClient) Recv() (*ConsumeResponse, error) {
 // All implementations must embed UnimplementedDeliveryServiceServer
 // for forward compatibility
 type DeliveryServiceServer interface {
+	// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
+	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
+	// stream and for the dead-letter stream.
+	DeclareQueue(context.Context, *DeclareQueueRequest) (*DeclareQueueResponse, error)
 	// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
 	// dead-letter stream.
 	// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
@@ -387,6 +406,9 @@ type DeliveryServiceServer interface {
 type UnimplementedDeliveryServiceServer struct {
 }
 
+func (UnimplementedDeliveryServiceServer) DeclareQueue(context.Context, *DeclareQueueRequest) (*DeclareQueueResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method DeclareQueue not implemented")
+}
 func (UnimplementedDeliveryServiceServer) SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetPolicy not implemented")
 }
@@ -449,6 +471,24 @@ type UnsafeDeliveryServiceServer interface {
 
 func RegisterDeliveryServiceServer(s grpc.ServiceRegistrar, srv DeliveryServiceServer) {
 	s.RegisterService(&DeliveryService_ServiceDesc, srv)
+}
+
+func _DeliveryService_DeclareQueue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclareQueueRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeliveryServiceServer).DeclareQueue(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeliveryService_DeclareQueue_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeliveryServiceServer).DeclareQueue(ctx, req.(*DeclareQueueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _DeliveryService_SetPolicy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -772,6 +812,10 @@ var DeliveryService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "millstream.v1.DeliveryService",
 	HandlerType: (*DeliveryServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "DeclareQueue",
+			Handler:    _DeliveryService_DeclareQueue_Handler,
+		},
 		{
 			MethodName: "SetPolicy",
 			Handler:    _DeliveryService_SetPolicy_Handler,

@@ -81,6 +81,8 @@ const (
 	ErrorReason_ERROR_REASON_ENTRY_NOT_FOUND ErrorReason = 20
 	// The producer used the idempotency key for another entry. Metadata: "id", the id of that entry.
 	// Or the user has used RequestIdentity.key for another request. Metadata: "field", which is "request.key".
+	// Or a batch was stored before: an append with a condition is a duplicate, so the other writes must not be repeated. Metadata:
+	// "operation"; "first_id", the id that this append got the first time.
 	ErrorReason_ERROR_REASON_IDEMPOTENCY_CONFLICT ErrorReason = 21
 	// A guard of a batch does not hold, so no operation was applied. Metadata: "guard", its index from 0;
 	// "last_change_index", the current one of the stream, absent if the stream does not exist; for Guard.last_id,

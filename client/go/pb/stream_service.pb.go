@@ -1771,7 +1771,7 @@ type StreamConfig struct {
 	// How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
 	// the millisecond part of the entry's id.
 	IdempotencyDurationS uint32 `protobuf:"varint,1,opt,name=idempotency_duration_s,json=idempotencyDurationS,proto3" json:"idempotency_duration_s,omitempty"`
-	// How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE).
+	// How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE).
 	IdempotencyKeysMax uint32 `protobuf:"varint,2,opt,name=idempotency_keys_max,json=idempotencyKeysMax,proto3" json:"idempotency_keys_max,omitempty"`
 	// Which entries the server deletes by itself. Default: none.
 	Retention     *Retention `protobuf:"bytes,3,opt,name=retention,proto3" json:"retention,omitempty"`
@@ -1843,7 +1843,8 @@ type Retention struct {
 	MaxAgeMs *uint64 `protobuf:"varint,3,opt,name=max_age_ms,json=maxAgeMs,proto3,oneof" json:"max_age_ms,omitempty"`
 	// Maximum size in bytes, as in GetStreamResponse.bytes. Absent: no limit.
 	MaxBytes *uint64 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
-	// What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP.
+	// What happens to the groups' references. By default, entries that a group still needs are spared, and a stream without groups is
+	// trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE delete unfinished entries too.
 	References    References `protobuf:"varint,5,opt,name=references,proto3,enum=millstream.v1.References" json:"references,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2466,7 +2467,8 @@ type ConfigureStreamRequest struct {
 	IdempotencyDurationS *uint32 `protobuf:"varint,3,opt,name=idempotency_duration_s,json=idempotencyDurationS,proto3,oneof" json:"idempotency_duration_s,omitempty"`
 	// See StreamConfig. A change of the value discards all remembered keys of the stream.
 	IdempotencyKeysMax *uint32 `protobuf:"varint,4,opt,name=idempotency_keys_max,json=idempotencyKeysMax,proto3,oneof" json:"idempotency_keys_max,omitempty"`
-	// Replaces the whole retention, including `references`. One without limits removes them.
+	// Replaces the limits of the retention. If it names no `references`, the present ones stay. One without limits removes the
+	// retention.
 	Retention *Retention `protobuf:"bytes,5,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Makes the call safe to retry. Absent: a repeated call is applied again.
 	Request       *RequestIdentity `protobuf:"bytes,6,opt,name=request,proto3" json:"request,omitempty"`

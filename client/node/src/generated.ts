@@ -39,7 +39,7 @@ export interface Policy {
    * libraries require it.
    */
   leaseMs?: number;
-  /** The pause between a failed delivery and the next one. Absent: no pause. */
+  /** The pause between a failed delivery and the next one. Absent: one second at first, and at most one minute. */
   backoff?: {
     /** The pause after the first delivery. It doubles after each further one. */
     minMs: number;
@@ -61,7 +61,7 @@ export interface Policy {
   maxInFlightPerConsumer?: number;
   /**
    * Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
-   * together. Requires `backoff`.
+   * together.
    */
   jitterPercent?: number;
   /** Stops the deliveries while they all fail. Absent: they continue. */
@@ -118,7 +118,7 @@ export interface Policy {
   maxWaitMs?: number;
   /**
    * The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without
-   * a value has none. Requires `deadLetterStream`.
+   * a value, or with 0, has none. Requires `deadLetterStream`.
    */
   deadlineField?: string;
 }
@@ -181,7 +181,11 @@ export interface Retention {
   maxAgeMs?: number;
   /** Maximum size in bytes, as in StreamInfo.bytes. Absent: no limit. */
   maxBytes?: number;
-  /** What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP. */
+  /**
+   * What happens to the groups' references. By default, entries that a group still needs are spared, and a stream
+   * without groups is trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE
+   * delete unfinished entries too.
+   */
   references?: References;
 }
 
@@ -192,7 +196,7 @@ export interface StreamSettings {
    * the millisecond part of the entry's id.
    */
   idempotencyDurationS: number;
-  /** How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE). */
+  /** How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE). */
   idempotencyKeysMax: number;
   /** Which entries the server deletes by itself. Default: none. */
   retention: Retention;
@@ -204,7 +208,10 @@ export interface StreamChanges {
   idempotencyDurationS?: number;
   /** See StreamSettings. A change of the value discards all remembered keys of the stream. */
   idempotencyKeysMax?: number;
-  /** Replaces the whole retention, including `references`. One without limits removes them. */
+  /**
+   * Replaces the limits of the retention. If it names no `references`, the present ones stay. One without limits
+   * removes the retention.
+   */
   retention?: Retention;
 }
 

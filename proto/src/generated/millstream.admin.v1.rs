@@ -224,6 +224,9 @@ pub struct HealthFacts {
     /// The quotas that are nearly or completely used, as sentences for people.
     #[prost(string, repeated, tag = "37")]
     pub quota_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The groups that hold a stream far beyond its retention, or whose policy names a field that the entries lack, as sentences for people.
+    #[prost(string, repeated, tag = "38")]
+    pub group_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The size of a stream on the disks of the nodes.
 #[non_exhaustive]

@@ -67,6 +67,8 @@ pub enum ErrorReason {
     EntryNotFound = 20,
     /// The producer used the idempotency key for another entry. Metadata: "id", the id of that entry.
     /// Or the user has used RequestIdentity.key for another request. Metadata: "field", which is "request.key".
+    /// Or a batch was stored before: an append with a condition is a duplicate, so the other writes must not be repeated. Metadata:
+    /// "operation"; "first_id", the id that this append got the first time.
     IdempotencyConflict = 21,
     /// A guard of a batch does not hold, so no operation was applied. Metadata: "guard", its index from 0;
     /// "last_change_index", the current one of the stream, absent if the stream does not exist; for Guard.last_id,
@@ -329,7 +331,7 @@ pub struct ReadOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum References {
-    /// Same as KEEP, the default of Redis.
+    /// In a trim or a deletion: same as KEEP, the default of Redis. In a retention: see Retention.references.
     Unspecified = 0,
     /// References are kept: a pending entry stays pending although it is deleted (KEEPREF).
     Keep = 1,
@@ -1298,7 +1300,7 @@ pub struct StreamConfig {
     /// the millisecond part of the entry's id.
     #[prost(uint32, tag = "1")]
     pub idempotency_duration_s: u32,
-    /// How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE).
+    /// How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE).
     #[prost(uint32, tag = "2")]
     pub idempotency_keys_max: u32,
     /// Which entries the server deletes by itself. Default: none.
@@ -1322,7 +1324,8 @@ pub struct Retention {
     /// Maximum size in bytes, as in GetStreamResponse.bytes. Absent: no limit.
     #[prost(uint64, optional, tag = "4")]
     pub max_bytes: ::core::option::Option<u64>,
-    /// What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP.
+    /// What happens to the groups' references. By default, entries that a group still needs are spared, and a stream without groups is
+    /// trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE delete unfinished entries too.
     #[prost(enumeration = "References", tag = "5")]
     pub references: i32,
 }
@@ -1465,7 +1468,8 @@ pub struct ConfigureStreamRequest {
     /// See StreamConfig. A change of the value discards all remembered keys of the stream.
     #[prost(uint32, optional, tag = "4")]
     pub idempotency_keys_max: ::core::option::Option<u32>,
-    /// Replaces the whole retention, including `references`. One without limits removes them.
+    /// Replaces the limits of the retention. If it names no `references`, the present ones stay. One without limits removes the
+    /// retention.
     #[prost(message, optional, tag = "5")]
     pub retention: ::core::option::Option<Retention>,
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
@@ -5711,7 +5715,7 @@ pub struct Policy {
     /// libraries require it.
     #[prost(uint64, optional, tag = "1")]
     pub lease_ms: ::core::option::Option<u64>,
-    /// The pause between a failed delivery and the next one. Absent: no pause.
+    /// The pause between a failed delivery and the next one. Absent: one second at first, and at most one minute.
     #[prost(message, optional, tag = "2")]
     pub backoff: ::core::option::Option<Backoff>,
     /// An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`.
@@ -5731,7 +5735,7 @@ pub struct Policy {
     #[prost(uint64, optional, tag = "7")]
     pub max_in_flight_per_consumer: ::core::option::Option<u64>,
     /// Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
-    /// together. Requires `backoff`.
+    /// together.
     #[prost(uint64, optional, tag = "8")]
     pub jitter_percent: ::core::option::Option<u64>,
     /// Stops the deliveries while they all fail. Absent: they continue.
@@ -5763,7 +5767,7 @@ pub struct Policy {
     #[prost(uint64, optional, tag = "16")]
     pub max_wait_ms: ::core::option::Option<u64>,
     /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
-    /// value has none. Requires `dead_letter_stream`.
+    /// value, or with 0, has none. Requires `dead_letter_stream`.
     #[prost(bytes = "bytes", optional, tag = "17")]
     pub deadline_field: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -5832,7 +5836,7 @@ pub struct RateLimit {
     #[prost(uint64, optional, tag = "4")]
     pub burst: ::core::option::Option<u64>,
 }
-/// An exponential backoff.
+/// An exponential backoff. If both pauses are 0, a failed entry is delivered again at once.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backoff {
     /// The pause after the first delivery. It doubles after each further one.
@@ -5841,6 +5845,39 @@ pub struct Backoff {
     /// The longest pause: at least the first one, and at most 30 days.
     #[prost(uint64, tag = "2")]
     pub max_ms: u64,
+}
+/// Request of DeliveryService.DeclareQueue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclareQueueRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The group's name, 0 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The options to set. The others keep their values. If the group's policy lacks one of the following, it gets a lease of 30 s, a
+    /// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream.
+    #[prost(message, optional, tag = "3")]
+    pub policy: ::core::option::Option<Policy>,
+    /// Replaces the stream's retention with one that deletes an entry when all groups have finished it. False: the retention stays.
+    #[prost(bool, tag = "4")]
+    pub delete_finished: bool,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "5")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.DeclareQueue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclareQueueResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the queue was like this already.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
 }
 /// Request of DeliveryService.SetPolicy.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5871,9 +5908,6 @@ pub struct SetPolicyResponse {
     /// The position of the command in the log.
     #[prost(message, optional, tag = "2")]
     pub receipt: ::core::option::Option<Receipt>,
-    /// What is probably a mistake in the new policy, as sentences for people.
-    #[prost(string, repeated, tag = "3")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request of DeliveryService.GetPolicy.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6149,7 +6183,8 @@ pub mod schedule_request {
         /// After this many milliseconds.
         #[prost(uint64, tag = "3")]
         DelayMs(u64),
-        /// At this time, in milliseconds since the Unix epoch. A time in the past is due at once.
+        /// At this time, in milliseconds since the Unix epoch. A time in the past is due at once. One before 1973 is probably in seconds,
+        /// and is refused unless it is 0.
         #[prost(uint64, tag = "4")]
         UnixMs(u64),
     }
@@ -6400,7 +6435,7 @@ pub struct NamedSchedule {
     /// Ticks without an entry of their own, because a later tick had passed too when the cluster got to them.
     #[prost(uint64, tag = "10")]
     pub missed: u64,
-    /// Ticks that were skipped because the stream was full.
+    /// Ticks that were skipped because the stream was full, which only versions before 0.8.0 did. A tick now waits for room.
     #[prost(uint64, tag = "11")]
     pub skipped_full: u64,
     /// Ticks that were skipped because of `no_overlap_group`.
@@ -6919,6 +6954,35 @@ pub mod delivery_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
+        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
+        /// stream and for the dead-letter stream.
+        pub async fn declare_queue(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeclareQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareQueueResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/DeclareQueue",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "DeclareQueue"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
         /// dead-letter stream.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
@@ -7410,6 +7474,16 @@ pub mod delivery_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DeliveryServiceServer.
     #[async_trait]
     pub trait DeliveryService: std::marker::Send + std::marker::Sync + 'static {
+        /// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
+        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
+        /// stream and for the dead-letter stream.
+        async fn declare_queue(
+            &self,
+            request: tonic::Request<super::DeclareQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareQueueResponse>,
+            tonic::Status,
+        >;
         /// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
         /// dead-letter stream.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
@@ -7655,6 +7729,51 @@ pub mod delivery_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
+                "/millstream.v1.DeliveryService/DeclareQueue" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeclareQueueSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::DeclareQueueRequest>
+                    for DeclareQueueSvc<T> {
+                        type Response = super::DeclareQueueResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeclareQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::declare_queue(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeclareQueueSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/millstream.v1.DeliveryService/SetPolicy" => {
                     #[allow(non_camel_case_types)]
                     struct SetPolicySvc<T: DeliveryService>(pub Arc<T>);
@@ -10924,6 +11043,10 @@ pub enum Finding {
     StreamFull = 24,
     /// The filter of the group matches none of the newest entries.
     FilterMatchesNothing = 25,
+    /// None of the newest entries has a field that the policy names, such as its ordering key.
+    FieldMissing = 26,
+    /// The stream is far beyond its retention, because the group has not finished the oldest entries.
+    HoldsRetention = 27,
 }
 impl Finding {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -10958,6 +11081,8 @@ impl Finding {
             Self::TenantAtLimit => "FINDING_TENANT_AT_LIMIT",
             Self::StreamFull => "FINDING_STREAM_FULL",
             Self::FilterMatchesNothing => "FINDING_FILTER_MATCHES_NOTHING",
+            Self::FieldMissing => "FINDING_FIELD_MISSING",
+            Self::HoldsRetention => "FINDING_HOLDS_RETENTION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -10989,6 +11114,8 @@ impl Finding {
             "FINDING_TENANT_AT_LIMIT" => Some(Self::TenantAtLimit),
             "FINDING_STREAM_FULL" => Some(Self::StreamFull),
             "FINDING_FILTER_MATCHES_NOTHING" => Some(Self::FilterMatchesNothing),
+            "FINDING_FIELD_MISSING" => Some(Self::FieldMissing),
+            "FINDING_HOLDS_RETENTION" => Some(Self::HoldsRetention),
             _ => None,
         }
     }

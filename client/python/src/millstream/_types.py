@@ -298,7 +298,7 @@ class Capacity:
 
 @dataclass(frozen=True)
 class Backoff:
-    """An exponential backoff."""
+    """An exponential backoff. If both pauses are 0, a failed entry is delivered again at once."""
 
     min: float
     """The pause after the first delivery. It doubles after each further one. In seconds."""
@@ -342,7 +342,7 @@ class Policy:
     """A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
     libraries require it. In seconds."""
     backoff: Backoff | None = None
-    """The pause between a failed delivery and the next one. None: no pause."""
+    """The pause between a failed delivery and the next one. None: one second at first, and at most one minute."""
     max_deliveries: int | None = None
     """An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`."""
     dead_letter_stream: str | None = None
@@ -357,7 +357,7 @@ class Policy:
     """Maximum number of entries that one consumer has."""
     jitter_percent: int | None = None
     """Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
-    together. Requires `backoff`."""
+    together."""
     circuit_breaker: CircuitBreaker | None = None
     """Stops the deliveries while they all fail. None: they continue."""
     filter: Sequence[Condition] = ()
@@ -382,7 +382,7 @@ class Policy:
     "expired": at most 30 days. Requires `dead_letter_stream`. In seconds."""
     deadline_field: str | bytes | None = None
     """The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
-    without a value has none. Requires `dead_letter_stream`. Returned as text if it is UTF-8."""
+    without a value, or with 0, has none. Requires `dead_letter_stream`. Returned as text if it is UTF-8."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -442,7 +442,9 @@ class Retention:
     max_bytes: int | None = None
     """Maximum size in bytes, as in StreamInfo.size. None: no limit."""
     references: References = References.KEEP
-    """What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP."""
+    """What happens to the groups' references. By default, entries that a group still needs are spared, and a stream
+    without groups is trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE
+    delete unfinished entries too."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -453,7 +455,7 @@ class StreamSettings:
     """How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
     the millisecond part of the entry's id."""
     idempotency_keys_max: int
-    """How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE)."""
+    """How many idempotency keys are remembered per producer: 1 to 10,000; 10,000 by default (IDMP-MAXSIZE)."""
     retention: Retention
     """Which entries the server deletes by itself. Default: none."""
 
@@ -467,7 +469,8 @@ class StreamChanges:
     idempotency_keys_max: int | None = None
     """See StreamSettings. A change of the value discards all remembered keys of the stream."""
     retention: Retention | None = None
-    """Replaces the whole retention, including `references`. One without limits removes them."""
+    """Replaces the limits of the retention. If it names no `references`, the present ones stay. One without limits
+    removes the retention."""
 
 
 @dataclass(frozen=True, kw_only=True)

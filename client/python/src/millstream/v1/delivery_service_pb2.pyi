@@ -148,6 +148,30 @@ class Backoff(_message.Message):
     max_ms: int
     def __init__(self, min_ms: _Optional[int] = ..., max_ms: _Optional[int] = ...) -> None: ...
 
+class DeclareQueueRequest(_message.Message):
+    __slots__ = ("stream", "group", "policy", "delete_finished", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    DELETE_FINISHED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    group: str
+    policy: Policy
+    delete_finished: bool
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., delete_finished: bool = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class DeclareQueueResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
+
 class SetPolicyRequest(_message.Message):
     __slots__ = ("stream", "group", "policy", "request", "update")
     STREAM_FIELD_NUMBER: _ClassVar[int]
@@ -163,14 +187,12 @@ class SetPolicyRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., update: _Optional[_Iterable[_Union[PolicyOption, str]]] = ...) -> None: ...
 
 class SetPolicyResponse(_message.Message):
-    __slots__ = ("header", "receipt", "warnings")
+    __slots__ = ("header", "receipt")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     RECEIPT_FIELD_NUMBER: _ClassVar[int]
-    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     receipt: _common_pb2.Receipt
-    warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
 
 class GetPolicyRequest(_message.Message):
     __slots__ = ("stream", "group", "options")

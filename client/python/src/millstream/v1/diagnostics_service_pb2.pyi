@@ -36,6 +36,8 @@ class Finding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     FINDING_TENANT_AT_LIMIT: _ClassVar[Finding]
     FINDING_STREAM_FULL: _ClassVar[Finding]
     FINDING_FILTER_MATCHES_NOTHING: _ClassVar[Finding]
+    FINDING_FIELD_MISSING: _ClassVar[Finding]
+    FINDING_HOLDS_RETENTION: _ClassVar[Finding]
 
 class GroupHealth(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -71,6 +73,8 @@ FINDING_TRIMMED_UNREAD: Finding
 FINDING_TENANT_AT_LIMIT: Finding
 FINDING_STREAM_FULL: Finding
 FINDING_FILTER_MATCHES_NOTHING: Finding
+FINDING_FIELD_MISSING: Finding
+FINDING_HOLDS_RETENTION: Finding
 GROUP_HEALTH_UNSPECIFIED: GroupHealth
 GROUP_HEALTH_OK: GroupHealth
 GROUP_HEALTH_DEAD_LETTERS: GroupHealth
