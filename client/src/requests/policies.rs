@@ -35,7 +35,6 @@ impl Response for pb::SetPolicyResponse {
     type Value = Receipt;
 
     fn value(self) -> Receipt {
-        self.warnings.iter().for_each(|warning| tracing::warn!(warning, "check the policy"));
         receipt(self.receipt)
     }
 }

@@ -137,6 +137,10 @@ macro_rules! answers {
 
 impl DeliveryService for Node {
     answers! {
+        declare_queue(request: DeclareQueueRequest, state) -> DeclareQueueResponse {
+            state.policy = request.policy;
+            pb::DeclareQueueResponse { changed: true, ..Default::default() }
+        }
         set_policy(request: SetPolicyRequest, state) -> SetPolicyResponse {
             state.update = request.update().collect();
             state.policy = request.policy;

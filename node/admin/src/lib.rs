@@ -27,7 +27,7 @@ pub use archive::undo::{Undo, UndoOutcome, Undone, UndoneKey};
 pub use audit_search::AuditRecords;
 pub use deletions::Deletions;
 pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
-use diagnostics::{LetterCounts, ReportCache, Trends};
+use diagnostics::{KeptWarnings, LetterCounts, ReportCache, Trends};
 pub use login::Login;
 pub use millstream_node_archive::{Content, Point, Until, Window};
 use millstream_node_archiver::Archiver;
@@ -43,6 +43,7 @@ pub struct Admin {
     replica: Replica,
     archiver: Archiver,
     reports: Arc<ReportCache>,
+    group_warnings: Arc<KeptWarnings>,
     trends: Arc<Trends>,
     letter_counts: Arc<LetterCounts>,
     /// Held while this node replays the archive, which takes as much memory as its own state.
@@ -57,6 +58,7 @@ impl Admin {
             replica: archiver.replica().clone(),
             archiver,
             reports: Arc::default(),
+            group_warnings: Arc::default(),
             trends: Arc::new(Trends::new()),
             letter_counts: Arc::new(LetterCounts::new()),
             replaying: Arc::default(),

@@ -72,6 +72,9 @@ impl Api {
                 facts.largest_streams.push(size);
             }
         }
+        if let Some(facts) = extension.health_facts.first_mut().filter(|facts| facts.leader_id == facts.node_id) {
+            facts.group_problems = self.admin.group_warnings(caller).await;
+        }
         // Protobuf reads two messages in a row as one with the fields of both.
         Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }

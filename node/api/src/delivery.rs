@@ -4,7 +4,8 @@ use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::IDS_MAX;
 use millstream_streams::{
-    Answer, Command, PauseGroup, Query, Redrive, Reply, SetPolicy, Settle, SettleAction, Settlement, shortened_reason,
+    Answer, Command, DeclareQueue, PauseGroup, Query, Redrive, Reply, SetPolicy, Settle, SettleAction, Settlement,
+    shortened_reason,
 };
 
 use super::call::{Call, Rpcs, call, query_call, write_call};
@@ -16,6 +17,7 @@ use super::policy;
 use super::response::{self, Payloads};
 
 pub(super) const RPCS: Rpcs = &[
+    ("DeclareQueue", call::<pb::DeclareQueueRequest>),
     ("SetPolicy", call::<pb::SetPolicyRequest>),
     ("GetPolicy", call::<pb::GetPolicyRequest>),
     ("PauseGroup", call::<pb::PauseGroupRequest>),
@@ -34,6 +36,20 @@ pub(super) const RPCS: Rpcs = &[
     ("DeleteSchedule", call::<pb::DeleteScheduleRequest>),
 ];
 
+impl Call for pb::DeclareQueueRequest {
+    write_call!("declare_queue", pb::DeclareQueueResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let options = policy::parse(self.policy.unwrap_or_default())?;
+        Ok(DeclareQueue::new(stream(&self.stream)?, group(&self.group)?, options, self.delete_finished)?.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::DeclareQueueResponse> {
+        let Reply::QueueDeclared(declared) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::DeclareQueueResponse { changed: declared.changed, ..Default::default() })
+    }
+}
+
 impl Call for pb::SetPolicyRequest {
     write_call!("set_policy", pb::SetPolicyResponse);
 
@@ -50,10 +66,8 @@ impl Call for pb::SetPolicyRequest {
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
-        let Reply::PolicySet(set) = reply else { return Err(ApiError::mismatched()) };
-        let warnings =
-            if set.lacks_backoff { vec![millstream_streams::Policy::BACKOFF_WARNING.to_owned()] } else { Vec::new() };
-        Ok(pb::SetPolicyResponse { warnings, ..Default::default() })
+        let Reply::PolicySet(_) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::SetPolicyResponse::default())
     }
 }
 

@@ -243,6 +243,9 @@ impl From<Refusal> for ApiError {
                 Self::new(ErrorReason::EntryNotFound, message).with("stream", stream).with("id", id)
             }
             Refusal::IdempotencyConflict { id } => Self::new(ErrorReason::IdempotencyConflict, message).with("id", id),
+            Refusal::StoredBefore { first_id } => {
+                Self::new(ErrorReason::IdempotencyConflict, message).with("first_id", first_id)
+            }
             Refusal::GuardFailed { guard, last_change_index } => {
                 let error = Self::new(ErrorReason::GuardFailed, message).with("guard", guard);
                 match last_change_index {

@@ -231,11 +231,12 @@ fn config(config: &StreamConfig) -> pb::StreamConfig {
 }
 
 pub(super) fn retention_message(retention: Retention) -> pb::Retention {
-    let Retention { max_length, min_id, max_age_ms, max_bytes, references } = retention;
-    let references = match references {
-        References::Keep => pb::References::Keep,
-        References::Delete => pb::References::Delete,
-        References::Acked => pb::References::Acked,
+    let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = retention;
+    let references = match retention.named_references() {
+        None | Some(References::Spare) => pb::References::Unspecified,
+        Some(References::Keep) => pb::References::Keep,
+        Some(References::Delete) => pb::References::Delete,
+        Some(References::Acked) => pb::References::Acked,
     };
     let min_id = min_id.map(response::id);
     pb::Retention { max_length, min_id, max_age_ms, max_bytes, references: references.into() }
@@ -342,13 +343,15 @@ impl Call for pb::ConfigureStreamRequest {
 }
 
 pub(super) fn retention(retention: pb::Retention) -> Result<Retention> {
-    Ok(Retention {
+    let is_named = retention.references != i32::from(pb::References::Unspecified);
+    let given = Retention {
         max_length: retention.max_length,
         min_id: retention.min_id.map(id),
         max_age_ms: retention.max_age_ms,
         max_bytes: retention.max_bytes,
         references: references("retention.references", retention.references)?,
-    })
+    };
+    Ok(given.naming(is_named.then_some(given.references)))
 }
 
 impl Call for pb::RecordIdempotencyRequest {

@@ -61,7 +61,7 @@ fn names_of(command: &Command, key: &Key) -> String {
         (Command::DeleteAll(all), _) => Some(if all.db.is_some() { "flushdb" } else { "flushall" }.to_owned()),
         _ if !operation.keys().contains(&key) => None,
         (Command::Append(append), _) if append.trim.is_none() => None,
-        (Command::Ack(_) | Command::ReadGroup(_) | Command::CreateGroup(_), _) => None,
+        (Command::Ack(_) | Command::ReadGroup(_) | Command::CreateGroup(_) | Command::DeclareQueue(_), _) => None,
         (Command::WriteValues(write), _) if !write.name.is_empty() => {
             Some(String::from_utf8_lossy(&write.name).into_owned())
         }

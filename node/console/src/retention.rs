@@ -27,7 +27,7 @@ pub(super) fn describe(retention: &Retention) -> String {
         return "No retention: entries stay until they are trimmed.".to_owned();
     }
     let unprocessed = match retention.references {
-        References::Acked => "Unread and pending entries stay",
+        References::Acked | References::Spare => "Unread and pending entries stay",
         References::Keep => "Beyond that, unread entries are lost, and pending ones stay pending",
         References::Delete => "Beyond that, unread and pending entries are lost",
     };

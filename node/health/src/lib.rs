@@ -129,6 +129,13 @@ pub fn quota_warnings(facts: &[HealthFacts]) -> Vec<String> {
     texts.map(|text| millstream_text::escape::line(text).into_owned()).collect()
 }
 
+/// The groups that hold a stream far beyond its retention, or whose policy names a field that the entries lack. They are no [`problems`]
+/// for the same reason.
+pub fn group_warnings(facts: &[HealthFacts]) -> Vec<String> {
+    let texts = Cluster::new(facts).leader.into_iter().flat_map(|leader| &leader.group_problems);
+    texts.map(|text| millstream_text::escape::line(text).into_owned()).collect()
+}
+
 /// How many of the running voters the cluster can lose. Negative if they are no majority.
 pub fn spare(running: usize, voters: usize) -> i64 {
     running as i64 - (voters / 2 + 1) as i64

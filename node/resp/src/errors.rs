@@ -69,7 +69,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
         ) => {
             return encode::refused(refusal);
         }
-        Error::Refused(refusal) => format!("ERR {refusal}"),
+        Error::Refused(refusal) => format!("ERR {}", encode::in_words_of_redis(refusal)),
         Error::Denied(denied) => self::denied(denied),
         Error::Unavailable(unavailable) => match unavailable {
             Unavailable::NoLeader | Unavailable::NotLeader(_) => LEADER_NOT_FOUND.into(),

@@ -41,8 +41,9 @@ pub const IDEMPOTENCY_DURATION_S_MAX: u32 = 86_400;
 pub const IDEMPOTENCY_DURATION_S_DEFAULT: u32 = 100;
 /// The maximum number of idempotency keys remembered per producer.
 pub const IDEMPOTENCY_KEYS_MAX: u32 = 10_000;
-/// The default number of idempotency keys remembered per producer.
-pub const IDEMPOTENCY_KEYS_DEFAULT: u32 = 100;
+/// The default number of idempotency keys remembered per producer. Redis has 100, with which a retry after 100 other appends is stored
+/// twice.
+pub const IDEMPOTENCY_KEYS_DEFAULT: u32 = IDEMPOTENCY_KEYS_MAX;
 /// Idempotency keys in one row.
 pub const IDEMPOTENCY_PAGE_KEYS: u64 = 128;
 /// Operations in one batch, unless it is a [transaction](crate::BatchMode::Transaction), which only its size limits.

@@ -81,7 +81,9 @@ enum Verdict {
 impl Health {
     /// The problems and warnings that `cluster health` prints without options.
     pub(crate) fn problems(view: &View) -> Vec<String> {
-        [Self { max_lag: LAG_MAX }.judge(view).1, millstream_health::quota_warnings(&facts(view))].concat()
+        let facts = facts(view);
+        let problems = Self { max_lag: LAG_MAX }.judge(view).1;
+        [problems, millstream_health::quota_warnings(&facts), millstream_health::group_warnings(&facts)].concat()
     }
 
     pub(crate) fn run(self, view: &View, out: &mut Output) -> Result<(), CliError> {
@@ -111,10 +113,13 @@ impl Health {
             text.push_str(&format!("\n  note: {reminder}"));
             json["unfinished_upgrade"] = json!(reminder);
         }
-        let warnings = millstream_health::quota_warnings(&facts(view));
-        if !warnings.is_empty() {
-            text.extend(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
-            json["quota_warnings"] = json!(warnings);
+        let of_quotas = millstream_health::quota_warnings(&facts(view));
+        let of_groups = millstream_health::group_warnings(&facts(view));
+        for (key, warnings) in [("quota_warnings", of_quotas), ("group_warnings", of_groups)] {
+            if !warnings.is_empty() {
+                text.extend(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
+                json[key] = json!(warnings);
+            }
         }
         if lag_ms.is_some() {
             json["archive_lag_ms"] = json!(lag_ms);

@@ -95,10 +95,10 @@ fn remedy(limit: CapacityLimit, value: u64, info: &StreamInfo) -> (&'static str,
     if !will_trim {
         (
             "No retention will make room, and acknowledgements remove no entries. It stays full until a client trims it.",
-            "Set a retention below the capacity with --references acked, trim the stream (XTRIM), or raise the capacity \
+            "Set a retention below the capacity, trim the stream (XTRIM), or raise the capacity \
              (XCAPACITY).",
         )
-    } else if retention.references == References::Acked {
+    } else if matches!(retention.references, References::Acked | References::Spare) {
         (
             "Its retention makes room when entries are beyond its limits, and all groups have acknowledged them.",
             "Check the slowest group, shorten the retention, or raise the capacity (XCAPACITY).",

@@ -66,7 +66,10 @@ impl Admin {
         let Some((id, status)) = id.zip(status) else {
             let filter = self.explain_filter(caller, stream, facts.info.policy.as_ref()).await;
             let filter = filter.or_else(|| self.explain_filter_without_entries(&facts));
-            let explanation = group::explain(&facts, self.explain_full_stream(stream).into_iter().chain(filter));
+            let fields = self.explain_missing_fields(caller, stream, facts.info.policy.as_ref()).await;
+            let warnings =
+                [self.explain_full_stream(stream), filter, fields, self.explain_held_retention(&facts.report)];
+            let explanation = group::explain(&facts, warnings.into_iter().flatten());
             return Ok(explanation.and(self.describe_full_memory_quota(stream)));
         };
 

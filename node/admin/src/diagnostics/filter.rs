@@ -10,7 +10,7 @@ use super::words::{counted, number};
 use crate::Admin;
 
 /// The newest entries that are compared with a filter, and their bytes.
-const SAMPLE_ENTRIES_MAX: u64 = 1_000;
+pub(super) const SAMPLE_ENTRIES_MAX: u64 = 1_000;
 const SAMPLE_BYTES_MAX: usize = 1 << 20;
 
 const CHECK_FILTER: &str = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
@@ -28,7 +28,7 @@ impl Admin {
         let policy = policy?;
         let conditions = policy.filter.as_ref()?;
         let may_read = caller.check(const { table::named("xrange") }, [stream.as_bytes()].into_iter()).is_ok();
-        let entries = if may_read { self.newest_entries(stream).await } else { Vec::new() };
+        let entries = if may_read { self.newest_entries(stream, SAMPLE_ENTRIES_MAX).await } else { Vec::new() };
         if entries.iter().any(|entry| policy.accepts(&entry.fields)) {
             return None;
         }
@@ -58,9 +58,9 @@ impl Admin {
     }
 
     /// A warning is worth neither a download from the object store nor an error, so the result may be empty.
-    async fn newest_entries(&self, stream: &StreamName) -> Vec<Entry> {
+    pub(super) async fn newest_entries(&self, stream: &StreamName, count: u64) -> Vec<Entry> {
         let local = self.offload_info(stream).map_or(u64::MAX, |info| info.local_entries);
-        let count = local.min(SAMPLE_ENTRIES_MAX) as u32;
+        let count = local.min(count) as u32;
         if count == 0 {
             return Vec::new();
         }

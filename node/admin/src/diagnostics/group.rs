@@ -11,10 +11,9 @@ use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
 const SLOW_MS: u64 = 1_000;
-const NO_BACKOFF: &str = "Its policy has no backoff, so a short outage can turn entries into dead letters.";
 const NOTHING_TO_DO: &str = "Nothing to do.";
 
-/// `warnings` concern the stream and the filter, the most important one first.
+/// `warnings` concern the stream and the policy, the most important one first.
 pub(super) fn explain(facts: &GroupFacts, warnings: impl Iterator<Item = Explanation>) -> Explanation {
     let explanation = progress(facts);
     let (explanation, loss) = match facts.loss() {
@@ -23,8 +22,6 @@ pub(super) fn explain(facts: &GroupFacts, warnings: impl Iterator<Item = Explana
         }
         earlier => (explanation.and(earlier), None),
     };
-    let explanation = explanation
-        .and(facts.info.policy.as_ref().filter(|policy| policy.lacks_backoff()).map(|_| NO_BACKOFF.to_owned()));
     let explanation = match facts.report.longest_delivery.as_ref().filter(|delivery| is_long(delivery)) {
         Some(delivery) => with_long_delivery(explanation, delivery),
         None => explanation,
@@ -50,7 +47,9 @@ fn with_long_delivery(explanation: Explanation, InFlight { id, consumer, held_ms
 fn with_warning(explanation: Explanation, warning: Explanation) -> Explanation {
     let is_warning_first = match explanation.finding {
         Finding::UpToDate => true,
-        Finding::CatchingUp | Finding::Behind => warning.finding != Finding::FilterMatchesNothing,
+        Finding::CatchingUp | Finding::Behind => {
+            !matches!(warning.finding, Finding::FilterMatchesNothing | Finding::FieldMissing | Finding::HoldsRetention)
+        }
         _ => false,
     };
     let (consumer, related_id) = (explanation.consumer.clone(), explanation.related_id);

@@ -5,7 +5,8 @@
 //! - [`extremes`] chooses the streams and groups that get metrics.
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
 //! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
-//! - [`capacity`] explains a full stream, and [`filter`] finds filters that are probably mistakes.
+//! - [`capacity`] explains a full stream, and [`filter`] finds filters that are probably mistakes. [`group_warnings`] finds other
+//!   mistakes, also for the health of the cluster.
 //! - [`warnings`] says what endangers the cluster, and [`usage`] who causes its load.
 
 mod browse;
@@ -18,6 +19,7 @@ mod explanation;
 mod extremes;
 mod filter;
 mod group;
+mod group_warnings;
 mod largest;
 mod letter_counts;
 mod nodes;
@@ -31,6 +33,7 @@ pub mod words;
 
 pub use examine::{Amount, Examined};
 pub use explanation::Explanation;
+pub(super) use group_warnings::KeptWarnings;
 pub(super) use letter_counts::LetterCounts;
 pub use nodes::{ClusterView, NodeView};
 pub use report_cache::Report;

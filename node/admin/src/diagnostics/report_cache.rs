@@ -66,11 +66,16 @@ impl ReportCache {
         let report = Arc::new(compute.await);
         if WORK_MIN <= report.work && kept.len() < REPORTS_MAX {
             // Different requests share the time of the node.
-            let work = u32::try_from(report.work * (kept.len() as u64 + 1)).unwrap_or(u32::MAX);
-            kept.push((request, Instant::now() + KEPT_MAX.min(KEPT_PER_WORK_UNIT * work), report.clone()));
+            let time = kept_for(report.work * (kept.len() as u64 + 1));
+            kept.push((request, Instant::now() + time, report.clone()));
         }
         report
     }
+}
+
+/// How long a result is kept that has examined this many streams and groups.
+pub(super) fn kept_for(work: u64) -> Duration {
+    KEPT_MAX.min(KEPT_PER_WORK_UNIT * u32::try_from(work).unwrap_or(u32::MAX))
 }
 
 #[cfg(test)]

@@ -9,18 +9,19 @@ use crate::position::{self, exact_duration};
 use crate::retention::exact_size;
 
 pub(super) fn controls(retention: &Retention) -> Vec<Control> {
-    let &Retention { max_length, min_id, max_age_ms, max_bytes, references } = retention;
-    let options = &[
-        ("acked", "Keep unread and pending entries, even beyond the limits (acked)"),
+    let &Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = retention;
+    const OPTIONS: &[(&str, &str)] = &[
+        ("default", "Keep unread and pending entries, even beyond the limits (default)"),
+        ("acked", "Keep unread and pending entries, and all entries until there is a group (acked)"),
         ("keep", "Delete them: unread entries are lost, and pending ones stay pending (keep)"),
         ("delete", "Delete them: unread and pending entries are lost (delete)"),
     ];
-    let value = match references {
-        // A first retention loses no work unless the user chooses that.
-        _ if *retention == Retention::default() => "acked",
-        References::Acked => "acked",
-        References::Keep => "keep",
-        References::Delete => "delete",
+    // A change that names no references keeps the present ones, so the default is a choice only while it applies.
+    let (value, options) = match retention.named_references() {
+        None | Some(References::Spare) => ("default", OPTIONS),
+        Some(References::Acked) => ("acked", &OPTIONS[1..]),
+        Some(References::Keep) => ("keep", &OPTIONS[1..]),
+        Some(References::Delete) => ("delete", &OPTIONS[1..]),
     };
     vec![
         input("length", "Maximum length", "A number of entries", max_length.map(|length| length.to_string())),
@@ -49,10 +50,11 @@ pub(super) fn parse(form: &Parameters, now_ms: u64) -> Result<Retention> {
         references: References::default(),
     };
     let references = match form.text("references") {
-        _ if limits == Retention::default() => limits.references,
-        "keep" => References::Keep,
-        "delete" => References::Delete,
-        _ => References::Acked,
+        _ if !limits.has_limit() => None,
+        "keep" => Some(References::Keep),
+        "delete" => Some(References::Delete),
+        "acked" => Some(References::Acked),
+        _ => None,
     };
-    Ok(Retention { references, ..limits })
+    Ok(limits.naming(references))
 }

@@ -83,6 +83,8 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
         | Finding::Stuck
         | Finding::TrimmedUnread
         | Finding::StreamFull
+        | Finding::FieldMissing
+        | Finding::HoldsRetention
         | Finding::FilterMatchesNothing => ("plain", "Unknown"),
     }
 }

@@ -111,6 +111,8 @@ impl GroupHead {
         let badge = match explanation.filter(|_| self.report.health == GroupHealth::Ok).map(|it| it.finding) {
             Some(Finding::StreamFull) => ("warn", "Stream full"),
             Some(Finding::FilterMatchesNothing) => ("warn", "Check the filter"),
+            Some(Finding::FieldMissing) => ("warn", "Check the policy"),
+            Some(Finding::HoldsRetention) => ("warn", "Holds the retention"),
             _ => self.badge,
         };
         Self { badge, ..self }

@@ -72,6 +72,7 @@ fn describe_limit(limit: Refusal) -> String {
         Refusal::InvalidArgument { problem, .. } => problem,
         Refusal::OutOfMemory => encode::OUT_OF_MEMORY.to_owned(),
         conflict @ Refusal::KeyLastIdDiffers { .. } => format!("CONFLICT {conflict}"),
+        stored @ Refusal::StoredBefore { .. } => format!("DUPLICATE {stored}"),
         indexing @ Refusal::Indexing { .. } => format!("INDEXING {indexing}"),
         limit => limit.to_string(),
     }

@@ -126,6 +126,7 @@ impl Action {
             },
             Command::DeleteGroup(it) => on_key("xgroup|destroy", &it.stream, it.group.as_bytes()),
             Command::SetGroupPosition(it) => on_key("xgroup|setid", &it.stream, it.group.as_bytes()),
+            Command::DeclareQueue(it) => on_key("xgroup|queue", &it.stream, it.group.as_bytes()),
             Command::SetPolicy(it) => on_key("xgroup|policy", &it.stream, it.group.as_bytes()),
             Command::PauseGroup(it) if it.paused => on_key("xgroup|pause", &it.stream, it.group.as_bytes()),
             Command::PauseGroup(it) => on_key("xgroup|resume", &it.stream, it.group.as_bytes()),
@@ -194,6 +195,7 @@ impl Action {
             Reply::ScheduledCancelled(it) => it.cancelled,
             Reply::ConsumerDeleted(it) => it.pending,
             Reply::StreamDeleted(it) => return it.existed.then_some(self),
+            Reply::QueueDeclared(it) => return it.changed.then_some(self),
             Reply::RecurringSet(it) => return it.changed.then_some(self),
             Reply::ScheduleDeleted(it) => return it.existed.then_some(self),
             Reply::GroupDeleted(it) => return it.existed.then_some(self),
@@ -218,6 +220,7 @@ fn describe_retention(Retention { max_length, min_id, max_age_ms, max_bytes, ref
     detail.extend(max_age_ms.map(|max| format!(" max_age_ms={max}")));
     detail.extend(max_bytes.map(|max| format!(" max_bytes={max}")));
     detail.push_str(match references {
+        References::Spare => "",
         References::Keep => " references=keep",
         References::Delete => " references=delete",
         References::Acked => " references=acked",

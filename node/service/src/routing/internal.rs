@@ -1,6 +1,7 @@
 //! Executes commands without metrics and audit records. The node uses that for its own commands, such as the steps of an undo.
 //! [`Service::execute`] adds both for the command of a client.
 
+use std::future::Pending;
 use std::pin::Pin;
 
 use millstream_node_access::Caller;
@@ -41,7 +42,15 @@ impl InternalCommands<'_> {
             Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
             _ => None,
         };
-        match (self.0.route(request, caller, command, wait).await?, command) {
+        let mut routed = self.0.route(request, caller, command, wait).await;
+        // Only the leader knows for sure that the upgrade is not finished.
+        if let Ok(Some(Committed { outcome: Err(refusal), .. })) | Err(Error::Refused(refusal)) = &routed
+            && refusal.is_unsupported()
+            && let Some(earlier) = command.with_retentions_of_previous_version()
+        {
+            routed = Box::pin(self.0.route(request, caller, &earlier, None::<Wait<'_, Pending<()>>>)).await;
+        }
+        match (routed?, command) {
             (Some(committed), _) => Ok(committed),
             (None, Command::ReadGroup(read)) => Ok(nothing_delivered(read)),
             (None, _) => Err(NO_OUTCOME),

@@ -83,15 +83,18 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(timers.len() <= limits::TIMERS_MAX, too_large(limits::TIMERS_MAX as u64));
         }
         Command::SetPolicy(SetPolicy { policy: None, update, .. }) => require(update.is_none(), invalid()),
-        Command::SetPolicy(SetPolicy { stream, policy: Some(policy), update, .. }) => {
-            let (min_ms, max_ms) = policy.backoff.map(|backoff| (backoff.min_ms, backoff.max_ms)).unzip();
+        Command::SetPolicy(SetPolicy { stream, policy: Some(policy), .. })
+        | Command::DeclareQueue(DeclareQueue { stream, options: policy, .. }) => {
+            let pauses = policy.backoff.filter(|backoff| 0 < backoff.min_ms || 0 < backoff.max_ms);
+            let (min_ms, max_ms) = pauses.map(|backoff| (backoff.min_ms, backoff.max_ms)).unzip();
             let counts = [policy.max_deliveries, policy.max_in_flight, policy.max_in_flight_per_consumer];
             for (numbers, limit) in [([policy.lease_ms, min_ms, max_ms], POLICY_MS_MAX), (counts, DELIVERY_COUNT_MAX)] {
                 require(!numbers.contains(&Some(0)), invalid());
                 require(numbers.iter().all(|number| *number <= Some(limit)), too_large(limit));
             }
             require(min_ms <= max_ms, invalid());
-            require(update.is_some() || crate::flow::is_coherent(policy), invalid());
+            let is_whole = matches!(command, Command::SetPolicy(SetPolicy { update: None, .. }));
+            require(!is_whole || crate::flow::is_coherent(policy), invalid());
             let rate = policy.rate_limit.as_ref();
             for (number, limit) in [
                 (policy.max_in_flight_per_tenant, DELIVERY_COUNT_MAX),

@@ -6,12 +6,16 @@ use millstream_streams::*;
 
 use crate::arguments::check;
 use crate::capacity::UsedStream;
+use crate::idempotency::{is_expired, key_of};
 use crate::outcome::{Step, Stop, invalid, is_same_refusal};
 use crate::state::{Model, Stream};
 
 impl Model {
     pub(crate) fn batch(&mut self, index: u64, command: &Batch, observed: Option<&Outcome>) -> Step<Batched> {
         let Batch { operations, guards, mode } = command;
+        if *mode != BatchMode::ContinueOnError {
+            self.check_repetition(operations)?;
+        }
         for (guard, number) in guards.iter().zip(0..) {
             let (stream, expected) = match guard {
                 Guard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
@@ -62,6 +66,13 @@ impl Model {
                 && let Some(lost) = settled.accepted.iter().position(|accepted| !accepted)
             {
                 outcome = Err(Refusal::LeaseLost { id: settle.settlements[lost].id }.into());
+            }
+            if let (Command::Append(append), Err(Stop::Refused(refusals))) = (operation, &outcome)
+                && let [Refusal::KeyLastIdDiffers { last_id }] = refusals[..]
+                && *mode != BatchMode::ContinueOnError
+                && operations.iter().zip(&results).any(|earlier| has_appended(earlier, &append.stream, last_id))
+            {
+                outcome = Err(invalid().into());
             }
             self.corners.reach_if(self.shared.full, "batch: bounded in bytes");
             self.corners.reach_if(was_full && outcome.is_ok(), "batch: went on without room");
@@ -125,6 +136,28 @@ impl Model {
         Ok(Batched { results })
     }
 
+    /// A duplicate with a condition shows that the whole transaction was stored before.
+    fn check_repetition(&self, operations: &[Command]) -> Result<(), Refusal> {
+        let first_id = |operation: &Command| {
+            let Command::Append(Append { stream, idempotency: Some(idempotency), fields, .. }) = operation else {
+                return None;
+            };
+            let stream = self.streams.get(stream)?;
+            let found = stream.producers.find(&idempotency.producer, &key_of(idempotency, fields));
+            found.filter(|id| !is_expired(stream, *id, self.unix_ms()))
+        };
+        let is_harmless = |it: &Command| matches!(it, Command::Query(_) | Command::Ack(_) | Command::Settle(_));
+        for (operation, number) in operations.iter().zip(0..) {
+            if let (Command::Append(Append { if_key_last_id: Some(_), .. }), Some(first)) =
+                (operation, first_id(operation))
+                && !operations.iter().all(|it| is_harmless(it) || first_id(it).is_some())
+            {
+                return Err(Refusal::StoredBefore { first_id: first }.of_operation(number));
+            }
+        }
+        Ok(())
+    }
+
     /// The limits that an operation of a transaction has reached. `wants_more`: a read must return all that there is.
     fn reached_limits(&self, outcome: &Step<Reply>, wants_more: bool) -> Vec<Refusal> {
         let has_more = match outcome {
@@ -147,6 +180,11 @@ impl Model {
         self.changes.clear();
         self.payloads.clear();
     }
+}
+
+fn has_appended((operation, result): (&Command, &Outcome), stream: &StreamName, id: EntryId) -> bool {
+    let is_new = matches!(result, Ok(Reply::Appended(appended)) if appended.id == id && !appended.duplicate);
+    is_new && operation.keys() == [stream]
 }
 
 fn trims_approximately(command: &Command) -> bool {

@@ -14,7 +14,7 @@ impl Reader<'_, '_> {
         let deadline = text.map(|text| String::from_utf8_lossy(text).parse::<f64>().ok().filter(|it| it.is_finite()));
         let reason = match deadline {
             _ if policy.max_wait_ms.is_some_and(|wait_ms| wait_ms < self.unix_ms.saturating_sub(id.ms)) => "expired",
-            Some(Some(deadline_ms)) if deadline_ms < self.unix_ms as f64 => "expired",
+            Some(Some(deadline_ms)) if deadline_ms != 0.0 && deadline_ms < self.unix_ms as f64 => "expired",
             Some(None) => "invalid deadline",
             _ => return false,
         };

@@ -36,7 +36,6 @@ pub(crate) fn is_coherent(policy: &Policy) -> bool {
     let rate_field = policy.rate_limit.clone().and_then(|limit| limit.field);
     (policy.max_deliveries.is_none() || policy.dead_letter_stream.is_some())
         && (policy.max_wait_ms.is_none() && policy.deadline_field.is_none() || policy.dead_letter_stream.is_some())
-        && (policy.jitter_percent.is_none() || policy.backoff.is_some())
         && (rate_field.is_none() || rate_field == turn_field(policy))
         && (policy.priority_field.is_none() || policy.priority_field != turn_field(policy))
         && (policy.max_in_flight_per_tenant.is_none() || turn_field(policy).is_some())

@@ -8,7 +8,6 @@ use crate::lag::entries_read_after;
 use crate::outcome::{Step, invalid};
 use crate::policy::{Failure, count_after};
 use crate::state::{Corners, Group, Model, Pending, Stream};
-use crate::trimming::retain;
 
 pub(crate) fn packed_len(fields: &Fields) -> u64 {
     fields.packed_len() as u64
@@ -40,17 +39,15 @@ impl Model {
             self.corners.reach("4.9 MKSTREAM made the stream");
             self.streams.insert(name.clone(), Stream::new(*defaults));
         }
-        let (next_token, unix_ms) = (self.tokens, self.unix_ms());
+        let next_token = self.tokens;
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
         }
         let is_acked = stream.config.retention.references == References::Acked;
-        if *position == GroupPosition::End && stream.has_lost_group && is_acked && stream.groups.is_empty() {
-            let mut skipped = Stream { waits_for_group: false, ..stream.clone() };
-            if 0 < retain(&mut skipped, unix_ms, &mut Corners::default()) {
-                return Err(invalid().into());
-            }
+        let is_waiting = is_acked && stream.waits_for_group && stream.groups.is_empty() && !stream.entries.is_empty();
+        if *position == GroupPosition::End && is_waiting {
+            return Err(invalid().into());
         }
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, ..Group::default() });
@@ -80,13 +77,13 @@ impl Model {
             group.pending.iter_mut().for_each(|pending| pending.replay = None);
             let is_replayed = |it: &&Pending| {
                 last_id < it.id
-                    && it.key.is_some()
+                    && group.policy.is_some()
                     && (it.copy.is_none() || stream.entries.iter().any(|entry| entry.id == it.id))
             };
             for pending in group.by_id().into_iter().rev().filter(is_replayed).cloned().collect::<Vec<_>>() {
                 match pending.consumer {
-                    Some(_) => group.find_mut(pending.id).unwrap().replay = Some(false),
-                    None => drop(group.take_without_result(pending.id)),
+                    Some(_) if pending.key.is_some() => group.find_mut(pending.id).unwrap().replay = Some(false),
+                    _ => drop(group.take_without_result(pending.id)),
                 }
             }
             stream.last_change_index = index;
@@ -105,7 +102,7 @@ impl Model {
         if existed {
             let is_acked = stream.config.retention.references == References::Acked;
             if is_acked && stream.groups.is_empty() {
-                (stream.waits_for_group, stream.has_lost_group) = (true, true);
+                stream.waits_for_group = true;
             }
             stream.last_change_index = index;
             self.changes.push(Change::GroupDeleted { stream: command.stream.clone(), group: command.group.clone() });
@@ -175,7 +172,7 @@ impl Model {
         let mut budget = Budget::new((*total_max).into(), *bytes_max, &mut self.shared);
         let mut deliveries = vec![Delivery::default(); streams.len()];
         let group_of = |read: &GroupRead| &self.streams[&read.stream].groups[group_name];
-        let has_history = streams.iter().any(|read| {
+        let first_history = streams.iter().position(|read| {
             matches!(read.from, GroupReadFrom::PendingAfter(after) if group_of(read).pending.iter().any(|it| after < it.id && it.consumer.as_ref() == Some(consumer)))
         });
         let is_first = |read: &GroupRead| match read.from {
@@ -190,7 +187,8 @@ impl Model {
         order.sort_by_key(|(_, read)| !is_first(read));
         let (unix_ms, mut is_unfinished) = (now_ms.saturating_add_signed(self.offset_ms), false);
         for (position, GroupRead { stream, from }) in order {
-            let has_others = has_history || command.is_continuation || deliveries.iter().any(|it| !it.ids.is_empty());
+            let has_others =
+                first_history.is_some() || command.is_continuation || deliveries.iter().any(|it| !it.ids.is_empty());
             let stream = self.streams.get_mut(stream).unwrap();
             stream.last_change_index = index;
             // The group is removed from the stream during the read, so that both can be borrowed.
@@ -217,7 +215,8 @@ impl Model {
                 }
                 GroupReadFrom::PendingAfter(after) => {
                     let has_new = streams.iter().any(|it| it.from == GroupReadFrom::New);
-                    reader.repeat(*after, count, command.is_continuation && !has_new)
+                    let follows_others = first_history.is_some_and(|first| first < position);
+                    reader.repeat(*after, count, command.is_continuation && !has_new, follows_others)
                 }
                 GroupReadFrom::New => {
                     let mut delivery = Delivery::default();
@@ -245,7 +244,7 @@ impl Model {
         for id in ids {
             if let Some(pending) = group.take(*id) {
                 self.corners.reach_if(pending.consumer.is_none(), "4.12 acknowledged one that was given back");
-                acknowledged += 1;
+                acknowledged += u64::from(pending.replay.is_none());
                 stream.last_change_index = index;
             }
         }
@@ -407,16 +406,18 @@ impl Model {
                 None => continue,
             };
             let is_own = group.find(*id).is_some_and(|it| it.consumer.as_ref() == Some(consumer));
-            let is_loss = !ids_only && (!is_own || 0 < *min_idle_ms);
+            let counts = !ids_only || group.policy.is_some() && !is_own;
+            let is_loss = counts && (!is_own || 0 < *min_idle_ms);
             let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
             let is_suspect = is_suspect || is_own && delivery_count.is_none() && group.is_suspect_if_repeated(*id);
-            if !ids_only && (keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
-                if !is_loss {
+            let is_suspect = is_suspect && counts;
+            if keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect {
+                if is_own && *min_idle_ms == 0 {
                     group.put(*id, Some(consumer), delivered_ms, before);
                 }
                 continue;
             }
-            if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
+            if !group.may_claim(*id, consumer, counts, &mut self.corners) {
                 continue;
             }
             // Without payloads, entries count as 0 bytes.
@@ -428,13 +429,13 @@ impl Model {
             if is_loss {
                 group.lose_to_claim(*id, Some(consumer));
             }
-            let by_claim = if *ids_only { before } else { one_more(before) };
+            let by_claim = if counts { one_more(before) } else { before };
             group.put(*id, Some(consumer), delivered_ms, delivery_count.unwrap_or(by_claim));
             group.activate(consumer, now_ms);
             claimed.push(*id);
         }
         stream.groups.insert(group_name.clone(), group);
-        let is_suspect = !ids_only && suspects.contains(&true);
+        let is_suspect = suspects.contains(&true);
         Ok(Claimed { ids: claimed, more: budget.cut, is_suspect })
     }
 
@@ -485,17 +486,18 @@ impl Model {
         }
         let mut suspects = Vec::new();
         for pending in found {
-            let is_suspect = group.is_suspect_if_claimed(pending.id);
-            if !ids_only && keeps_apart(is_suspect, &suspects) {
+            let counts = !ids_only || group.policy.is_some() && pending.consumer.as_ref() != Some(consumer);
+            let is_suspect = counts && group.is_suspect_if_claimed(pending.id);
+            if keeps_apart(is_suspect, &suspects) {
                 reply.cursor = pending.id;
                 break;
             }
-            if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
+            if group.may_claim(pending.id, consumer, counts, &mut self.corners) {
                 suspects.push(is_suspect);
-                if !ids_only {
+                if counts {
                     group.lose_to_claim(pending.id, Some(consumer));
                 }
-                let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
+                let delivery_count = if counts { one_more(pending.delivery_count) } else { pending.delivery_count };
                 group.put(pending.id, Some(consumer), now_ms, delivery_count);
                 group.activate(consumer, now_ms);
                 reply.ids.push(pending.id);
@@ -534,7 +536,7 @@ pub(crate) struct Reader<'a, 'b> {
 
 impl Reader<'_, '_> {
     /// "Any other ID (history)".
-    fn repeat(&mut self, after: EntryId, count: usize, is_continuation: bool) -> Delivery {
+    fn repeat(&mut self, after: EntryId, count: usize, is_continuation: bool, follows_others: bool) -> Delivery {
         let own = |pending: &&Pending| pending.consumer.as_ref() == Some(self.consumer) && pending.id > after;
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
@@ -567,7 +569,8 @@ impl Reader<'_, '_> {
             if fields.is_none() && counts && self.group.policy.is_some() {
                 deleted.push(pending.id);
             }
-            live.extend(fields.and(counts.then_some(pending)));
+            let is_spared = follows_others && self.group.is_exhausted(pending.delivery_count.saturating_add(1));
+            live.extend(fields.and((counts && !is_spared).then_some(pending)));
         }
         deleted.into_iter().for_each(|id| self.group.discard(id, self.corners));
         exhausted.into_iter().for_each(|id| _ = self.group.give_up_if_exhausted(id, self.corners));

@@ -1,5 +1,7 @@
 //! The key field, which is an extension. The model has no index: it searches the entries.
 
+use std::collections::BTreeSet;
+
 use millstream_streams::*;
 
 use crate::outcome::{Step, invalid};
@@ -35,7 +37,26 @@ impl Model {
             stream.delete(*id, References::Delete, &mut self.corners);
             stream.last_change_index = index;
         }
-        Ok(KeyErased { erased: ids.len() as u64, more: false })
+        let field = Stream { key_field: stream.key_field.clone(), ..Stream::default() };
+        let has_key = |fields: &Fields| field.key_of(fields) == Some(command.key);
+        let pending = stream.groups.values().flat_map(|group| &group.pending);
+        let kept = pending.filter(|it| it.id <= command.last_id && it.copy.as_ref().is_some_and(has_key));
+        let kept: BTreeSet<EntryId> = kept.map(|it| it.id).collect();
+        for id in &kept {
+            stream.delete(*id, References::Delete, &mut self.corners);
+            stream.max_deleted_id = stream.max_deleted_id.max(stream.last_id.min(*id));
+        }
+        let mut copies = kept.len();
+        if command.last_id == EntryId::MAX {
+            copies += stream.scheduled.extract_if(.., |(_, fields)| has_key(fields)).count();
+            copies += stream.recurring.extract_if(.., |_, (fields, _)| has_key(fields)).count();
+        }
+        if 0 < copies {
+            stream.last_change_index = index;
+        }
+        let letters =
+            self.delete_letters(index, &command.stream, |id, letter| id <= command.last_id && has_key(letter));
+        Ok(KeyErased { erased: (ids.len() + copies + letters.len()) as u64, more: false })
     }
 
     /// One step indexes a stream that is within the limits of the model.

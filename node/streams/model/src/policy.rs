@@ -144,7 +144,7 @@ impl Group {
 
     /// The backoff after a delivery, without jitter.
     fn backoff_ms(&self, count: u64) -> Option<u64> {
-        let Backoff { min_ms, max_ms } = self.policy.as_ref()?.backoff?;
+        let Backoff { min_ms, max_ms } = self.policy.as_ref()?.backoff.filter(|backoff| 0 < backoff.max_ms)?;
         Some((1..count.min(64)).fold(min_ms, |pause, _| (2 * pause).min(max_ms)))
     }
 
@@ -317,12 +317,12 @@ impl Model {
         let policy = &match (policy, update) {
             (Some(given), Some(options)) => Some(updated(old.clone(), (**given).clone(), options)),
             _ => policy.as_deref().cloned(),
-        };
+        }
+        .map(|policy| Policy { backoff: policy.backoff.or(Some(Backoff { min_ms: 1_000, max_ms: 60_000 })), ..policy });
         if !policy.as_ref().is_none_or(is_coherent) {
             return Err(invalid().into());
         }
-        let retries_at_once = |it: &Policy| it.backoff.is_none() && Some(1) < it.max_deliveries;
-        let reply = PolicySet { lacks_backoff: policy.as_ref().is_some_and(retries_at_once) };
+        let reply = PolicySet { lacks_backoff: false };
         if group.policy == *policy {
             return Ok(reply);
         }
@@ -382,6 +382,74 @@ impl Model {
         Ok(reply)
     }
 
+    /// XGROUP QUEUE.
+    pub(crate) fn declare_queue(&mut self, index: u64, command: &DeclareQueue) -> Step<QueueDeclared> {
+        let DeclareQueue { stream, group, options, defaults, delete_finished } = command.clone();
+        let mut after = self.clone();
+        let settings = |model: &Model| {
+            let found = model.streams.get(&stream)?;
+            Some((found.config, found.groups.get(&group)?.policy.clone()))
+        };
+        let position = GroupPosition::After(EntryId::MIN);
+        let (name, entries_read) = (stream.clone(), None);
+        let create = CreateGroup {
+            stream: name,
+            group: group.clone(),
+            position,
+            create_stream: true,
+            entries_read,
+            defaults: None,
+        };
+        let _exists = after.create_group(index, &create);
+        let present = after.group(&stream, &group)?.policy.clone().unwrap_or_default();
+        let policy = Some(Box::new(completed(completed(*options, present), *defaults)));
+        after.set_policy(index, &SetPolicy { stream: stream.clone(), group: group.clone(), policy, update: None })?;
+        let retention = Retention { max_length: Some(0), references: References::Acked, ..Retention::default() };
+        if delete_finished && after.streams[&stream].config.retention != retention {
+            let configure = ConfigureStream {
+                stream: stream.clone(),
+                create_stream: false,
+                idempotency_duration_s: None,
+                idempotency_keys_max: None,
+                retention: Some(retention),
+            };
+            after.configure_stream(index, &configure)?;
+        }
+        let changed = settings(self) != settings(&after);
+        *self = after;
+        Ok(QueueDeclared { changed })
+    }
+
+    /// Deletes the dead letters of a stream's groups for which `is_wanted` holds. It gets the id of the entry, and the letter. Returns
+    /// those ids.
+    pub(crate) fn delete_letters(
+        &mut self,
+        index: u64,
+        source: &StreamName,
+        is_wanted: impl Fn(EntryId, &Fields) -> bool,
+    ) -> Vec<EntryId> {
+        let groups = self.streams.get(source).into_iter().flat_map(|stream| stream.groups.values());
+        let names: Vec<_> = groups.filter_map(|group| group.policy.clone()?.dead_letter_stream).collect();
+        let mut origins = Vec::new();
+        for name in &names {
+            let Some(letters) = self.streams.get_mut(name) else { continue };
+            for Entry { id, fields } in letters.entries.clone() {
+                let group = Vec::from_iter(fields.iter())
+                    .into_iter()
+                    .nth_back(3)
+                    .and_then(|(_, group)| GroupName::from_bytes(group).ok());
+                let origin = group.and_then(|group| open_letter(&fields, source, &group)).map(|(origin, _)| origin);
+                if let Some(origin) = origin.filter(|origin| is_wanted(*origin, &fields)) {
+                    self.corners.reach("policy: a dead letter was deleted with its entry");
+                    letters.delete(id, References::Delete, &mut self.corners);
+                    letters.last_change_index = index;
+                    origins.push(origin);
+                }
+            }
+        }
+        origins
+    }
+
     /// XGROUP PAUSE and XGROUP RESUME.
     pub(crate) fn pause_group(&mut self, index: u64, command: &PauseGroup) -> Step<GroupPaused> {
         let PauseGroup { stream, group, paused } = command;
@@ -423,7 +491,7 @@ impl Model {
     pub(crate) fn settle(&mut self, index: u64, command: &Settle) -> Step<Settled> {
         let Settle { stream, group: name, consumer, settlements } = command;
         let mut group = self.group(stream, name)?.clone();
-        let (now_ms, mut accepted, mut released) = (self.clock_ms, Vec::new(), 0);
+        let (now_ms, mut accepted, mut released, mut has_changed) = (self.clock_ms, Vec::new(), 0, false);
         if group.policy.is_none() && settlements.iter().any(|settlement| settlement.delay_ms.is_some()) {
             return Err(invalid().into());
         }
@@ -431,7 +499,9 @@ impl Model {
             let own = group.find(*id).filter(|pending| pending.consumer.as_ref() == Some(consumer));
             let is_stale = own.is_some_and(|pending| token.is_some_and(|token| token != pending.token));
             self.corners.reach_if(is_stale, "policy: a settlement had the token of another delivery");
-            accepted.push(own.is_some() && !is_stale);
+            let is_outdated = *action == SettleAction::Ack && own.is_some_and(|pending| pending.replay.is_some());
+            accepted.push(own.is_some() && !is_stale && !is_outdated);
+            has_changed |= own.is_some() && !is_stale;
             let Some(count) = own.filter(|_| !is_stale).map(|pending| pending.delivery_count) else { continue };
             let (mode, reason) = match action {
                 SettleAction::Ack => {
@@ -452,7 +522,7 @@ impl Model {
             released += 1;
         }
         *self.group_mut(stream, name).unwrap() = group;
-        if accepted.contains(&true) {
+        if has_changed {
             self.touch(stream, index);
         }
         if released > 0 {
@@ -577,20 +647,32 @@ impl Model {
     }
 }
 
+/// A policy that has each option from one of two others. `$takes_first` gets the option, and whether the first policy has it.
+macro_rules! merged {
+    ($first:ident, $second:ident, $takes_first:ident) => {
+        merged!($first, $second, $takes_first;
+            lease_ms: Lease, backoff: Backoff, max_deliveries: MaxDeliveries, dead_letter_stream: DeadLetterStream,
+            ordering_key: OrderingKey, max_in_flight: MaxInFlight, max_in_flight_per_consumer: MaxInFlightPerConsumer,
+            jitter_percent: Jitter, circuit_breaker: CircuitBreaker, filter: Filter, rate_limit: RateLimit,
+            priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead,
+            max_in_flight_per_tenant: MaxInFlightPerTenant, max_wait_ms: MaxWait, deadline_field: DeadlineField
+        )
+    };
+    ($first:ident, $second:ident, $takes_first:ident; $($field:ident: $option:ident),*) => {
+        Policy { $($field: if $takes_first(PolicyOption::$option, $first.$field.is_some()) { $first.$field } else { $second.$field }),* }
+    };
+}
+
 /// The policy with the named options of `new`, and the others of `old`.
 fn updated(old: Policy, new: Policy, options: &[PolicyOption]) -> Policy {
-    macro_rules! merged {
-        ($($field:ident: $option:ident),*) => {
-            Policy { $($field: if options.contains(&PolicyOption::$option) { new.$field } else { old.$field }),* }
-        };
-    }
-    merged! {
-        lease_ms: Lease, backoff: Backoff, max_deliveries: MaxDeliveries, dead_letter_stream: DeadLetterStream,
-        ordering_key: OrderingKey, max_in_flight: MaxInFlight, max_in_flight_per_consumer: MaxInFlightPerConsumer,
-        jitter_percent: Jitter, circuit_breaker: CircuitBreaker, filter: Filter, rate_limit: RateLimit,
-        priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead,
-        max_in_flight_per_tenant: MaxInFlightPerTenant, max_wait_ms: MaxWait, deadline_field: DeadlineField
-    }
+    let is_named = |option: PolicyOption, _: bool| options.contains(&option);
+    merged!(new, old, is_named)
+}
+
+/// The policy with the options of `own`, and those of `other` that it lacks.
+fn completed(own: Policy, other: Policy) -> Policy {
+    let is_set = |_: PolicyOption, is_set: bool| is_set;
+    merged!(own, other, is_set)
 }
 
 /// The id and the fields of the entry in a dead letter of this group; `None` for any other entry.

@@ -74,8 +74,6 @@ pub struct Stream {
     pub capacity: Capacity,
     /// The stream has had no group under a retention that keeps what groups have not finished.
     pub waits_for_group: bool,
-    /// That was so because its last group was deleted.
-    pub has_lost_group: bool,
     /// A client has set a retention with a limit.
     pub has_own_retention: bool,
     pub producers: Producers,

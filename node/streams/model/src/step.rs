@@ -91,6 +91,7 @@ impl Model {
             Command::Nack(command) => self.nack(index, command)?.into(),
             Command::Claim(command) => self.claim(index, command)?.into(),
             Command::AutoClaim(command) => self.auto_claim(index, command)?.into(),
+            Command::DeclareQueue(command) => self.declare_queue(index, command)?.into(),
             Command::SetPolicy(command) => self.set_policy(index, command)?.into(),
             Command::PauseGroup(command) => self.pause_group(index, command)?.into(),
             Command::Settle(command) => self.settle(index, command)?.into(),

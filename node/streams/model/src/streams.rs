@@ -69,6 +69,10 @@ impl Model {
             self.corners.reach_if(!expected.is_zero(), "key: a condition on an id held");
         }
         let id = choose_id(stream.last_id, *id, now_ms, &mut self.corners)?;
+        if stream.config.retention.max_age_ms.is_some_and(|age_ms| age_ms < now_ms.saturating_sub(id.ms)) {
+            self.corners.reach("retention: an id beyond the age was refused");
+            return Err(invalid().into());
+        }
 
         let stream = self.streams.entry(name.clone()).or_insert(new);
         let previous = stream.entries.last().map_or(EntryId::MIN, |entry| entry.id);
@@ -109,6 +113,8 @@ impl Model {
     /// XDEL and XDELEX.
     pub(crate) fn delete_entries(&mut self, index: u64, command: &DeleteEntries) -> Step<EntriesDeleted> {
         let DeleteEntries { stream, ids, references } = command;
+        let mut dead =
+            self.delete_letters(index, stream, |id, _| *references == References::Delete && ids.contains(&id));
         let Some(stream) = self.streams.get_mut(stream) else {
             return Ok(EntriesDeleted { results: vec![Removal::NotFound; ids.len()] });
         };
@@ -119,6 +125,10 @@ impl Model {
             let (mut result, changed) = stream.delete(*id, *references, &mut self.corners);
             if is_kept && *references == References::Delete {
                 stream.max_deleted_id = stream.max_deleted_id.max(stream.last_id.min(*id));
+                result = Removal::Deleted;
+            }
+            if dead.contains(id) {
+                dead.retain(|other| other != id);
                 result = Removal::Deleted;
             }
             results.push(result);
@@ -223,6 +233,10 @@ impl Model {
         config.idempotency_duration_s = idempotency_duration_s.unwrap_or(before.idempotency_duration_s);
         config.idempotency_keys_max = idempotency_keys_max.unwrap_or(before.idempotency_keys_max);
         config.retention = retention.unwrap_or(before.retention);
+        let had_references = before.retention.has_limit() || before.retention.references != References::Keep;
+        if config.retention.references == References::Spare && had_references {
+            config.retention.references = before.retention.references;
+        }
         if config.idempotency_duration_s != before.idempotency_duration_s
             || config.idempotency_keys_max != before.idempotency_keys_max
         {
@@ -294,7 +308,7 @@ impl Stream {
                 corners.reach_if(dropped && !self.is_live(id), "4.6 DELREF dropped a dangling reference");
             }
             // Checked before the existence of the entry.
-            References::Acked => {
+            References::Acked | References::Spare => {
                 if self.is_referenced(id) {
                     corners.reach_if(!self.is_live(id), "4.6 ACKED: referenced, though there is no entry");
                     return (Removal::Referenced, false);

@@ -88,7 +88,7 @@ pub(crate) fn trim_entries(
                 let any = stream.drop_references(id);
                 corners.reach_if(any, "6 DELREF trim dropped a reference");
             }
-            References::Acked => {
+            References::Acked | References::Spare => {
                 if stream.is_referenced(id) {
                     corners.reach("6 ACKED trim passed over an entry");
                     at += 1;

@@ -20,7 +20,8 @@ pub struct Ack {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Acked {
-    /// Number of acknowledged entries. 0 if the stream or group does not exist.
+    /// Number of acknowledged entries. 0 if the stream or group does not exist. A delivery from before a move of the group ends, but
+    /// does not count, because its entry is delivered again.
     #[n(0)]
     pub acknowledged: u64,
 }
@@ -53,18 +54,23 @@ impl Apply for Ack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Acked, Stop> {
+        let outdates_deliveries = context.state.rule_set().outdates_deliveries;
         let Ok((_, group)) = context.state.keyspace.find_group_mut(&self.stream, &self.group) else {
             return Ok(Acked { acknowledged: 0 });
         };
         let here = context.payloads.is_some() || !crate::mutant!(AckAtLeaderOnly);
-        let was_pending = |id: &EntryId| match here {
-            true => group.remove_pending(*id) || crate::mutant!(AckCountsTwice),
-            false => group.pending().get(*id).is_some(),
+        let mut outdated = 0;
+        let was_pending = |id: &EntryId| {
+            outdated += u64::from(outdates_deliveries && group.queue().replays(*id));
+            match here {
+                true => group.remove_pending(*id) || crate::mutant!(AckCountsTwice),
+                false => group.pending().get(*id).is_some(),
+            }
         };
-        let acknowledged = self.ids.iter().map(was_pending).map(u64::from).sum();
-        if acknowledged > 0 {
+        let ended: u64 = self.ids.iter().map(was_pending).map(u64::from).sum();
+        if 0 < ended {
             context.state.keyspace.touch(&self.stream, context.index);
         }
-        Ok(Acked { acknowledged })
+        Ok(Acked { acknowledged: ended - outdated })
     }
 }

@@ -109,6 +109,7 @@ impl Apply for Append {
         let trimming = context.trimming(&self.stream);
         let now_ms = trimming.unix_ms;
         let is_at_quota = self.trim.is_some() && context.state.full_quota(&self.stream).is_some();
+        let may_be_expired = self.id != NewId::Auto && rules.refuses_expired_ids;
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -125,7 +126,11 @@ impl Apply for Append {
                     let key = self.key_in(&stream.entries.require_key_index(&self.stream)?.field)?;
                     check_key_last_id(stream.entries.last_id_of(key, trimming.blocks)?, expected)?;
                 }
-                (self.id.resolve(stream.entries.counters().last_id, now_ms)?, stream)
+                let id = self.id.resolve(stream.entries.counters().last_id, now_ms)?;
+                if may_be_expired {
+                    stream.config().retention.check_age(id, now_ms)?;
+                }
+                (id, stream)
             }
             None if self.no_create => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
             None => {
@@ -136,6 +141,14 @@ impl Apply for Append {
                     check_key_last_id(EntryId::MIN, expected)?;
                 }
                 let id = self.id.resolve(EntryId::MIN, now_ms)?;
+                if may_be_expired {
+                    keyspace
+                        .defaults
+                        .for_stream(&self.stream, None)
+                        .retention
+                        .unwrap_or_default()
+                        .check_age(id, now_ms)?;
+                }
                 (id, keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None))
             }
         };

@@ -27,7 +27,7 @@ pub struct AutoClaim {
     /// Maximum number of entries to claim, 1 to [`COUNT_MAX`].
     #[n(5)]
     pub count: u32,
-    /// Leave the delivery count unchanged and return no payloads (JUSTID).
+    /// See [`Claim::ids_only`](crate::Claim::ids_only).
     #[n(6)]
     pub ids_only: bool,
 }
@@ -70,7 +70,7 @@ impl Apply for AutoClaim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
-        let now_ms = context.now_ms;
+        let (now_ms, rules) = (context.now_ms, context.state.rule_set());
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
         let consumer = group.consumers_mut().seen(&self.consumer, now_ms);
@@ -110,17 +110,18 @@ impl Apply for AutoClaim {
         let mut ids = Vec::with_capacity(claimed.len());
         let mut has_suspect = false;
         for pending @ Pending { id, delivery_count, .. } in claimed {
-            let is_suspect = !self.ids_only && group.is_suspect_if_claimed(id);
+            let counts = !self.ids_only || (rules.is_delivery_without_fields)(group, id, consumer);
+            let is_suspect = counts && group.is_suspect_if_claimed(id);
             if has_suspect || is_suspect && !ids.is_empty() {
                 next = id;
                 break;
             }
-            if group.admit_claim(id, consumer, !self.ids_only, now_ms) {
-                if !self.ids_only {
+            if group.admit_claim(id, consumer, counts, now_ms) {
+                if counts {
                     group.note_claim(&pending, consumer);
                 }
-                let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
-                group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only);
+                let delivery_count = delivery_count.saturating_add(u64::from(counts)).min(DELIVERY_COUNT_MAX);
+                group.give_claimed(id, consumer, now_ms, delivery_count, counts);
                 ids.push(id);
                 has_suspect = is_suspect;
             }

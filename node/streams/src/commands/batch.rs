@@ -1,6 +1,7 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::common::conditions;
 pub use super::common::guard::Guard;
 use super::common::nesting::{decode_operation_results, decode_operations};
 use super::common::quota_rules::RefusedAppends;
@@ -142,6 +143,9 @@ impl Apply for Batch {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
+        if self.mode != BatchMode::ContinueOnError && context.state.rule_set().checks_conditions {
+            conditions::check_repetition(&self.operations, context.state, context.unix_ms())?;
+        }
         context.state.check_guards(&self.guards, context.now_ms)?;
         match &self.mode {
             BatchMode::AllOrNothing => {
@@ -252,7 +256,7 @@ impl Batch {
             }
             let wants_more = wants_more.binary_search(&operation).is_ok();
             if let Some(limit) = each.reached_limit(&outcome, context.budget.is_exhausted(), wants_more) {
-                return Err(limit.of_operation(operation).into());
+                return Err(self.refusal_after(&results, limit, context).into());
             }
             context.check_effects(&start).map_err(|limit| limit.of_operation(operation))?;
             results.push(outcome);
@@ -260,11 +264,19 @@ impl Batch {
         Ok(Batched { results })
     }
 
+    /// The refusal of the batch because of the operation that follows these results.
+    fn refusal_after(&self, results: &[Outcome], mut refusal: Refusal, context: &Context<'_>) -> Refusal {
+        if context.state.rule_set().checks_conditions {
+            refusal = conditions::without_own_conflict(refusal, &self.operations, results);
+        }
+        refusal.of_operation(results.len() as u32)
+    }
+
     fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
             context.note_full_streams(each)?;
-            let reply = each.run(context)?.map_err(|refusal| refusal.of_operation(operation))?;
+            let reply = each.run(context)?.map_err(|refusal| self.refusal_after(&results, refusal, context))?;
             if let (Command::Settle(settle), Reply::Settled(settled)) = (each, &reply)
                 && let Some((lost, _)) =
                     settle.settlements.iter().zip(&settled.accepted).find(|(_, accepted)| !**accepted)

@@ -33,7 +33,7 @@ pub struct Claim {
     /// Also claim entries that are not pending, if they are in the stream (FORCE).
     #[n(7)]
     pub force: bool,
-    /// Leave the delivery count unchanged and return no payloads (JUSTID).
+    /// Return no payloads, and leave the delivery count unchanged (JUSTID). With a policy, that holds only for the consumer's own entries.
     #[n(8)]
     pub ids_only: bool,
     /// Move the group's position forward to this id if it is smaller (LASTID).
@@ -102,7 +102,7 @@ impl Apply for Claim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
-        let offset = context.state.time_offset();
+        let (offset, rules) = (context.state.time_offset(), context.state.rule_set());
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         self.check_pause(group, now_ms)?;
         if let Some(last_id) = self.last_id
@@ -142,7 +142,8 @@ impl Apply for Claim {
             };
             // Workers also claim their own entries only to reset the idle time. They have lost no delivery then.
             let is_renewal = self.min_idle_ms == 0 && pending.is_some_and(|it| it.consumer == Some(consumer));
-            let is_suspect = if self.ids_only {
+            let counts = !self.ids_only || (rules.is_delivery_without_fields)(group, id, consumer);
+            let is_suspect = if !counts {
                 false
             } else if !is_renewal {
                 group.is_suspect_if_claimed(id)
@@ -159,21 +160,21 @@ impl Apply for Claim {
                 }
                 continue;
             }
-            if !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+            if !group.admit_claim(id, consumer, counts, now_ms) {
                 continue;
             }
             if !self.ids_only && !budget.admit(packed_len) {
                 break;
             }
-            let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
+            let counted = count_before.saturating_add(u64::from(counts)).min(DELIVERY_COUNT_MAX);
             let delivery_count = self.delivery_count.unwrap_or(counted);
-            if !self.ids_only
+            if counts
                 && !is_renewal
                 && let Some(pending) = &pending
             {
                 group.note_claim(pending, consumer);
             }
-            group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only);
+            group.give_claimed(id, consumer, delivered_ms, delivery_count, counts);
             ids.push(id);
             has_suspect |= is_suspect;
         }

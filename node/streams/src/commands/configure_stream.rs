@@ -20,7 +20,7 @@ pub struct ConfigureStream {
     /// See [`StreamConfig::idempotency_keys_max`]. A change of the value discards all keys of the stream.
     #[n(3)]
     pub idempotency_keys_max: Option<u32>,
-    /// See [`StreamConfig::retention`]. Replaces all limits.
+    /// See [`StreamConfig::retention`]. Replaces all limits. With [`References::Spare`], the references stay as they are.
     #[n(4)]
     pub retention: Option<Retention>,
 }
@@ -94,7 +94,7 @@ impl ConfigureStream {
         let config = StreamConfig {
             idempotency_duration_s: self.idempotency_duration_s.unwrap_or(old.idempotency_duration_s),
             idempotency_keys_max: self.idempotency_keys_max.unwrap_or(old.idempotency_keys_max),
-            retention: self.retention.unwrap_or(old.retention),
+            retention: self.retention.map_or(old.retention, |new| new.replacing(old.retention)),
         };
         let idempotency_of = |config: &StreamConfig| (config.idempotency_duration_s, config.idempotency_keys_max);
         if idempotency_of(&config) != idempotency_of(&old) {

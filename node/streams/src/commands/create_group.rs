@@ -68,7 +68,7 @@ impl Apply for CreateGroup {
                 return Err(Refusal::GroupExists { stream: self.stream.clone(), group: self.group.clone() }.into());
             }
             // Many workers create a missing group at `$` by themselves, so nobody has decided to give up these entries.
-            Some(stream) if self.position == GroupPosition::End && stream.keeps_backlog_of_deleted_group(unix_ms) => {
+            Some(stream) if self.position == GroupPosition::End && (rules.has_waiting_entries)(stream, unix_ms) => {
                 let last_id = stream.entries.counters().last_id;
                 let problem = format!(
                     "$ would let the retention delete entries that wait for a group; use 0 to deliver them, or {last_id} to skip them"
@@ -81,7 +81,7 @@ impl Apply for CreateGroup {
         let source = keyspace.stream(&self.stream).filter(|_| 0 < keyspace.defaults.len());
         let source =
             source.map_or(Ok(None), |it| dead_letter::source(&it.entries, self.stream.db(), context.blocks))?;
-        let policy = keyspace.defaults.for_stream(&self.stream, source.as_ref()).policy;
+        let policy = keyspace.defaults.for_stream(&self.stream, source.as_ref()).policy.map(rules.complete_policy);
         let mut stream = keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);

@@ -83,7 +83,12 @@ impl Apply for SetDefaults {
             patterns.len() + u64::from(!existed && self.defaults.is_some()),
             DEFAULTS_MAX,
         )?;
-        patterns.set(&self.pattern, self.defaults.as_deref().cloned());
+        let present = patterns.get(&self.pattern).and_then(|it| it.retention).unwrap_or_default();
+        let mut defaults = self.defaults.as_deref().cloned();
+        if let Some(Defaults { retention: Some(retention), .. }) = &mut defaults {
+            *retention = retention.replacing(present);
+        }
+        patterns.set(&self.pattern, defaults);
         Ok(DefaultsSet { existed })
     }
 }
@@ -223,7 +228,7 @@ impl ApplyDefaults {
         };
         let (retention, capacity) = (stream.config().retention, stream.extensions().capacity);
         let offload = stream.entries.segments().map(|segments| segments.limits).unwrap_or_default();
-        new.retention.take_if(|new| *new == retention);
+        new.retention = new.retention.map(|new| new.replacing(retention)).filter(|new| *new != retention);
         new.capacity.take_if(|new| *new == capacity);
         new.offload.take_if(|new| *new == offload);
         let conflict = new.capacity.unwrap_or(capacity).check(&new.retention.unwrap_or(retention)).err();
@@ -250,7 +255,7 @@ impl ApplyDefaults {
         if conflict.is_some() {
             (new.retention, new.capacity) = (None, None);
         }
-        let (policy, mut commands) = (new.policy.take(), Vec::new());
+        let (policy, mut commands) = (new.policy.take().map(context.state.rule_set().complete_policy), Vec::new());
         for (group, found) in stream.groups.iter().filter(|(_, it)| policy.is_some() && it.policy() != policy.as_ref())
         {
             let set_policy = context.state.rule_set().set_policy;

@@ -1,6 +1,8 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop, check_ids};
+use super::common::dead_letters::{DeadLetters, Wanted};
+use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::stream::references::{References, Removal};
 use crate::types::entry_id::EntryId;
@@ -15,7 +17,7 @@ pub struct DeleteEntries {
     /// 1 to [`IDS_MAX`](crate::limits::IDS_MAX) ids. A repeated id is `NotFound` the second time.
     #[n(1)]
     pub ids: Vec<EntryId>,
-    /// What happens to the groups' references.
+    /// What happens to the groups' references. [`References::Delete`] cancels the entries, so it deletes their dead letters too.
     #[n(2)]
     pub references: References,
 }
@@ -55,6 +57,50 @@ impl Apply for DeleteEntries {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntriesDeleted, Stop> {
+        let letters = self.find_dead_letters(context)?;
+        let mut deleted = self.delete_from_stream(context)?;
+        letters.delete(context)?;
+        // A retention may have deleted the entry when it became a dead letter.
+        let mut origins = letters.origins;
+        for (id, result) in self.ids.iter().zip(&mut deleted.results) {
+            if origins.remove(id) {
+                *result = Removal::Deleted;
+            }
+        }
+        Ok(deleted)
+    }
+}
+
+impl DeleteEntries {
+    /// Refuses to cancel an entry that may have a dead letter which the search has not reached.
+    fn find_dead_letters(&self, context: &mut Context<'_>) -> Result<DeadLetters, Stop> {
+        if self.references != References::Delete {
+            return Ok(DeadLetters::default());
+        }
+        let letters = DeadLetters::find(&self.stream, Wanted::Ids(&self.ids.iter().copied().collect()), context)?;
+        let (Some(name), Some(stream)) = (&letters.too_large, context.state.keyspace.stream(&self.stream)) else {
+            return Ok(letters);
+        };
+        let may_be_dead = |id: EntryId| {
+            let mut groups =
+                stream.groups.values().filter(|it| it.policy().is_some_and(|it| it.dead_letter_stream.is_some()));
+            !letters.origins.contains(&id)
+                && groups.any(|it| {
+                    it.position().has_passed(id) && it.pending().get(id).is_none() && it.unread().waiting(id).is_none()
+                })
+        };
+        if let Some(id) = self.ids.iter().find(|id| may_be_dead(**id)) {
+            let problem = format!(
+                "{id} may be a dead letter, and {name:?} has too many to search; redrive or trim that stream first, or delete the \
+                 entry and its dead letter with XDEL"
+            );
+            return Err(Refusal::invalid("ids", problem).into());
+        }
+        Ok(letters)
+    }
+
+    /// Deletes the entries, but not their dead letters.
+    pub(crate) fn delete_from_stream(&self, context: &mut Context<'_>) -> Result<EntriesDeleted, BlockError> {
         let Context { index, blocks, .. } = *context;
         let rules = context.state.rule_set();
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {

@@ -37,7 +37,7 @@ impl Apply for DeleteGroup {
         if existed {
             // Operators delete a group to create it again, and the retention would take its backlog meanwhile.
             if stream.groups.is_empty() && stream.config().retention.references == References::Acked {
-                stream.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, true));
+                stream.change_extensions(|it| it.waits_for_group = true);
             }
             stream.touch(context.index);
             let stream = self.stream.clone();

@@ -31,7 +31,11 @@ impl Apply for FinishUpgrade {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<UpgradeFinished, Stop> {
+        let (version_before, defaults_before) = (context.state.version(), context.state.keyspace.built_in);
         context.state.finish_upgrade(self.version);
+        if version_before < Some(Version::V0_8) && Version::V0_8 <= self.version {
+            context.state.keyspace.adopt_new_defaults(defaults_before.idempotency_keys_max, context.index);
+        }
         Ok(UpgradeFinished {})
     }
 }

@@ -213,7 +213,7 @@ impl Import {
         for (name, policy) in policies {
             policy.check_options(&target)?;
             let (_, group) = context.state.keyspace.find_group_mut(&self.key, name)?;
-            (rules.set_policy)(group, Some(policy), context.now_ms)?;
+            (rules.set_policy)(group, Some(&(rules.complete_policy)(policy.clone())), context.now_ms)?;
         }
         context.state.keyspace.set_expiry(&self.key, None, context.index);
         let rename = WriteValues::internal(vec![self.key.clone(), target], KeyWrite::Rename { replace: false });

@@ -1,10 +1,12 @@
 //! The commands on the key field of a stream.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::common::dead_letters::{DeadLetters, Wanted};
 use super::delete_entries::DeleteEntries;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
@@ -12,6 +14,7 @@ use crate::limits::{ERASED_BYTES_MAX, ERASED_ENTRIES_MAX, HISTORY_WORK, NAME_BYT
 use crate::stream::entries::Entries;
 use crate::stream::references::References;
 use crate::types::blob::Blob;
+use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::key_hash::KeyHash;
 use crate::types::names::StreamName;
@@ -70,7 +73,8 @@ impl Apply for SetKeyField {
     }
 }
 
-/// Deletes the oldest entries of a key, and the groups' references to them (XERASE). It must be repeated while there are more.
+/// Deletes the oldest entries of a key, and the groups' references to them (XERASE). It must be repeated while there are more. The last step
+/// also deletes the server's own copies: retries of trimmed entries, dead letters and scheduled entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EraseKey {
     /// A missing stream is treated as empty.
@@ -78,14 +82,14 @@ pub struct EraseKey {
     pub stream: StreamName,
     #[n(1)]
     pub key: KeyHash,
-    /// Later entries stay.
+    /// Later entries stay. Scheduled entries have no ids yet, so they stay unless this is [`EntryId::MAX`].
     #[n(2)]
     pub last_id: EntryId,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KeyErased {
-    /// The number of deleted entries, at most [`ERASED_ENTRIES_MAX`].
+    /// The number of deleted entries, which is at most [`ERASED_ENTRIES_MAX`], and of deleted copies.
     #[n(0)]
     pub erased: u64,
     /// The key has more entries.
@@ -138,6 +142,62 @@ impl Apply for EraseKey {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<KeyErased, Stop> {
+        context.undone_if_refused(|context| {
+            let entries = self.erase_entries(context)?;
+            let field = context.state.keyspace.stream(&self.stream).and_then(|stream| stream.entries.key_field());
+            let Some(field) = field.filter(|_| !entries.more).cloned() else { return Ok(entries) };
+            let letters = self.erase_dead_letters(&field, context)?;
+            let others = self.erase_kept_and_scheduled(&field, context)?;
+            Ok(KeyErased { erased: entries.erased + letters.erased + others, more: letters.more })
+        })
+    }
+}
+
+impl EraseKey {
+    fn erase_dead_letters(&self, field: &Blob, context: &mut Context<'_>) -> Result<KeyErased, Stop> {
+        let letters =
+            DeadLetters::find(&self.stream, Wanted::Key { field, key: self.key, last_id: self.last_id }, context)?;
+        if let Some(name) = letters.too_large.as_ref().filter(|_| letters.count() == 0) {
+            let problem = format!(
+                "its dead-letter stream {name:?} is too large to search; give that stream the key field \"{}\" too, with XKEYFIELD or \
+                 `millstream key-field`, and repeat the erasure when it is indexed",
+                field.escape_ascii()
+            );
+            return Err(Refusal::invalid("stream", problem).into());
+        }
+        letters.delete(context)?;
+        Ok(KeyErased { erased: letters.count(), more: letters.too_large.is_some() })
+    }
+
+    /// Erases the copies that groups keep of trimmed and redriven entries, and the scheduled entries. All of them are in memory.
+    fn erase_kept_and_scheduled(&self, field: &Blob, context: &mut Context<'_>) -> Result<u64, Stop> {
+        let has_key = |fields: &Fields| self.key.is_in(fields.packed(), field);
+        let stream = context.state.keyspace.find_stream(&self.stream)?;
+        let mut kept = BTreeSet::new();
+        for group in stream.groups.values().filter(|group| 0 < group.queue().index().copied_bytes) {
+            let notes = group.queue().notes().take_while(|(id, _)| **id <= self.last_id);
+            kept.extend(notes.filter(|(_, note)| note.copy.as_ref().is_some_and(has_key)).map(|(id, _)| *id));
+        }
+        let has_schedule = stream.schedule.is_some();
+        let mut erased = kept.len() as u64;
+        if !kept.is_empty() {
+            let ids = kept.into_iter().collect();
+            DeleteEntries { stream: self.stream.clone(), ids, references: References::Delete }
+                .delete_from_stream(context)?;
+        }
+        if has_schedule && self.last_id == EntryId::MAX {
+            let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
+            let scheduled = stream.schedule_mut().remove_where(has_key);
+            if 0 < scheduled {
+                stream.touch(context.index);
+            }
+            erased += scheduled;
+        }
+        Ok(erased)
+    }
+
+    /// Deletes the oldest entries of the key from the stream.
+    pub(crate) fn erase_entries(&self, context: &mut Context<'_>) -> Result<KeyErased, Stop> {
         let Some(stream) = context.state.keyspace.stream(&self.stream) else {
             return Ok(KeyErased { erased: 0, more: false });
         };
@@ -149,7 +209,7 @@ impl Apply for EraseKey {
         context.budget.spend_work((erased * HISTORY_WORK).max(if more { PIPELINE_LARGE_WORK } else { 0 }));
         if 0 < erased {
             let delete = DeleteEntries { stream: self.stream.clone(), ids, references: References::Delete };
-            delete.apply(context)?;
+            delete.delete_from_stream(context)?;
             // Otherwise each step would pass over the entries of all earlier ones.
             if more {
                 let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;

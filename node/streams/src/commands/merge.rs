@@ -299,6 +299,7 @@ fn require_pending_local(stream: &Stream, incarnation: u64) -> Result<(), BlockE
 impl GroupMerge {
     /// Moves the group of the temporary stream to the live stream, or adds its pending entries to the live group.
     fn apply(&self, temporary: &Key, target: &Key, context: &mut Context<'_>) -> Result<(), Refusal> {
+        let policy = self.policy.clone().map(context.state.rule_set().complete_policy);
         let may_rewind = context.state.rule_set().merge_rewinds;
         let (name, keyspace) = (&self.name, &mut context.state.keyspace);
         let changed = || changed(format_args!("the group {name}"));
@@ -334,7 +335,7 @@ impl GroupMerge {
                 let replayed = live.queue().replayed_ids().into_iter().map(|id| (id.prev().unwrap_or_default(), id));
                 unread = unread.iter().chain(replayed).collect();
             }
-            live.absorb(&lost, self.policy.as_ref(), context.now_ms)?;
+            live.absorb(&lost, policy.as_ref(), context.now_ms)?;
         }
         let (_, group) = keyspace.find_group_mut(target, name)?;
         if !group.can_deliver(&unread) {

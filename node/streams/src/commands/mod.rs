@@ -13,6 +13,7 @@ mod configure_stream;
 mod create_cluster;
 mod create_consumer;
 mod create_group;
+mod declare_queue;
 mod defaults;
 mod delete_all;
 mod delete_consumer;

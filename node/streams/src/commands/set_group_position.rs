@@ -8,7 +8,7 @@ use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Moves a group's position forwards or backwards (XGROUP SETID). Waiting and deferred entries up to there count as
-/// read. Pending entries are unchanged, except that those with an ordering key after the position are delivered again in order.
+/// read. In a group with a policy, the pending entries after the position are [delivered again](crate::stream::group::moves::replay).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupPosition {
     #[n(0)]
@@ -37,6 +37,7 @@ impl Apply for SetGroupPosition {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
+        let is_for_all = context.state.rule_set().outdates_deliveries;
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (entries, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
@@ -50,7 +51,7 @@ impl Apply for SetGroupPosition {
             stream.touch(context.index);
             return Ok(GroupPositionSet {});
         }
-        let replayed = group.ordered_after(position.0).take(WAITING_ENTRIES_MAX as usize + 1).count();
+        let replayed = group.replayed_after(position.0, is_for_all).take(WAITING_ENTRIES_MAX as usize + 1).count();
         Refusal::check_limit("pending entries after the position", replayed as u64, WAITING_ENTRIES_MAX)?;
         if position.0 < group.position().last_id() {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
@@ -63,7 +64,7 @@ impl Apply for SetGroupPosition {
             group.forget_unread();
             group.set_position(position.0, position.1);
             if !crate::mutant!(MoveKeepsRetries) {
-                group.replay_pending(&mut entries.cursor(context.blocks))?;
+                group.replay_pending(is_for_all, &mut entries.cursor(context.blocks))?;
             }
             stream.touch(context.index);
         }

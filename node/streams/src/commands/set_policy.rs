@@ -39,21 +39,27 @@ impl SetPolicy {
         self.update.as_ref().is_some_and(|options| !options.is_empty() && options.iter().all(is_expiry))
     }
 
-    /// The policy that a group with the policy `current` gets.
-    fn resolve(&self, current: Option<&Policy>) -> Result<Option<Policy>, Refusal> {
+    /// Returns true if a node of the previous version would refuse its options.
+    pub(super) fn needs_newest_level(&self) -> bool {
+        // An update may add a jitter to the present backoff.
+        let is_whole = |policy: &Policy| self.update.is_none() || policy.backoff.is_some();
+        self.policy.as_deref().is_some_and(|policy| is_whole(policy) && policy.needs_newest_level())
+    }
+
+    /// The options that a group with the policy `current` gets.
+    pub(crate) fn resolve(&self, current: Option<&Policy>) -> Option<Policy> {
         let (Some(given), Some(options)) = (&self.policy, &self.update) else {
-            return Ok(self.policy.as_deref().cloned());
+            return self.policy.as_deref().cloned();
         };
         let mut policy = current.cloned().unwrap_or_default();
         options.iter().for_each(|option| policy.take_option(*option, given));
-        policy.check_combination()?;
-        Ok(Some(policy))
+        Some(policy)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PolicySet {
-    /// The new policy [lacks a backoff](Policy::lacks_backoff). False before the rules of 0.6.0.
+    /// The new policy limits the deliveries without a backoff. Only the rules of 0.6.0 and 0.7.0 set it, and sessions have stored it.
     #[n(0)]
     #[cbor(with = "codec::flag", has_nil)]
     pub lacks_backoff: bool,
@@ -87,15 +93,17 @@ impl Apply for SetPolicy {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let policy = self.resolve(group.policy())?;
+        let policy = self.resolve(group.policy()).map(rules.complete_policy);
+        if let Some(policy) = policy.as_ref().filter(|_| self.update.is_some()) {
+            policy.check_combination()?;
+        }
         if group.policy() != policy.as_ref() {
             (rules.set_policy)(group, policy.as_ref(), context.now_ms)?;
             stream.note_policy(&self.group);
             stream.touch(context.index);
             context.changes.push(wake_all(&self.stream, &self.group));
         }
-        let lacks_backoff = policy.is_some_and(|policy| policy.lacks_backoff());
-        Ok(PolicySet { lacks_backoff })
+        Ok(PolicySet { lacks_backoff: false })
     }
 }
 

@@ -64,7 +64,8 @@ pub enum SettleAction {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Settled {
-    /// For each settlement: false if the consumer did not have that delivery, so that nothing changed.
+    /// For each settlement: false if the consumer did not have that delivery, so that nothing changed. The acknowledgement of a
+    /// delivery from before a move of the group is false too, although it ends that delivery.
     #[n(0)]
     pub accepted: Vec<bool>,
 }
@@ -136,7 +137,7 @@ impl Apply for Settle {
             return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
         }
         let consumer = group.consumers().number(&self.consumer);
-        let mut released = 0;
+        let (mut released, mut has_outdated) = (0, false);
         let settle = |Settlement { id, token, action, delay_ms }: &Settlement| {
             let Some(&pending) = group.pending().get(*id) else { return false };
             if consumer.is_none()
@@ -146,7 +147,11 @@ impl Apply for Settle {
                 return false;
             }
             let mode = match action {
-                SettleAction::Ack => return group.remove_pending(*id),
+                SettleAction::Ack => {
+                    let is_outdated = rules.outdates_deliveries && group.queue().replays(*id);
+                    has_outdated |= is_outdated;
+                    return group.remove_pending(*id) && !is_outdated;
+                }
                 SettleAction::Extend => {
                     (rules.extend_lease)(group, pending, now_ms);
                     return true;
@@ -162,7 +167,7 @@ impl Apply for Settle {
             true
         };
         let accepted: Vec<bool> = self.settlements.iter().map(settle).collect();
-        if accepted.contains(&true) {
+        if has_outdated || accepted.contains(&true) {
             context.state.keyspace.touch(&self.stream, context.index);
         }
         if 0 < released {

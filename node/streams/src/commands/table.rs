@@ -431,6 +431,14 @@ macro_rules! command_table {
             /// Sets the cluster's id and version.
             60 "create_cluster" create_cluster::CreateCluster => ClusterCreated,
                 scope: Node, growth: None, while_held: Refused, audit: NotAudited []
+            /// Makes a stream and a group a queue of jobs. Workers send it at their start, and must be able to empty a nearly full disk.
+            61 "declare_queue" declare_queue::DeclareQueue => QueueDeclared,
+                scope: Keys("xgroup|queue"), growth: Bounded, while_held: Refused, audit: Audited [
+                spec("xgroup|queue", -4, "write @stream", Parse(policy_options::declare_queue, groups::ok_reply))
+                    .keys(Parsed { first: 2 }, READ_WRITE).other_keys(WRITE).rpcs(&["DeliveryService/DeclareQueue"])
+                    .docs("stream", "0.8.0", "Millstream only: creates a group with a lease, retries and dead letters.",
+                        "key group [policy-option ...] [DELETEFINISHED]"),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

@@ -1,9 +1,10 @@
 //! The commands that an earlier release has applied in another way.
 
 use super::{claims, levels, read_group};
-use crate::commands::common::apply::{Context, Stop};
+use crate::commands::common::apply::{Apply, Context, Stop};
 use crate::commands::{
-    Command, DeleteGroup, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, Reply, SetGroupPosition,
+    Command, DeleteGroup, Delivered, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, ReadGroup,
+    Reply, SetGroupPosition, SetPolicy,
 };
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::stream::references::References;
@@ -11,10 +12,26 @@ use crate::types::change::Change;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
 
-/// A read of one stream prepared a retention with ACKED even if the stream lacked the group.
 pub(super) fn apply_of_0_7(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
-    let result = command.apply(context);
-    if let (Command::ReadGroup(read), Err(Stop::Refused(Refusal::GroupNotFound { .. }))) = (command, &result)
+    match command {
+        Command::ReadGroup(read) => read_group_of_0_7(read, context).map(Reply::from),
+        // Dead letters, scheduled entries and the copies of groups stayed.
+        Command::DeleteEntries(delete) => Ok(delete.delete_from_stream(context)?.into()),
+        Command::EraseKey(erase) => erase.erase_entries(context).map(Reply::from),
+        // The options that 0.8.0 has added were invalid.
+        Command::SetPolicy(_) | Command::SetDefaults(_) if command.needs_newest_level() => {
+            Err(Refusal::invalid("policy.backoff", "must be given, and must be at least 1").into())
+        }
+        Command::SetPolicy(set) => set_policy(set, context).map(Reply::from),
+        Command::DeleteGroup(delete) => delete_group_of_0_7(delete, context).map(Reply::from),
+        _ => command.apply(context),
+    }
+}
+
+/// A read of one stream prepared a retention with ACKED even if the stream lacked the group.
+fn read_group_of_0_7(read: &ReadGroup, context: &mut Context<'_>) -> Result<Delivered, Stop> {
+    let result = read.apply(context);
+    if let Err(Stop::Refused(Refusal::GroupNotFound { .. })) = &result
         && let [only] = &read.streams[..]
         && let Some(mut stream) = context.state.keyspace.stream_mut(&only.stream)
         && stream.config().retention.references == References::Acked
@@ -22,6 +39,28 @@ pub(super) fn apply_of_0_7(command: &Command, context: &mut Context<'_>) -> Resu
         stream.track_finished();
     }
     result
+}
+
+/// Jitter needed a backoff. The reply said whether an entry could use up all its deliveries at once.
+fn set_policy(command: &SetPolicy, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
+    let group = context.state.keyspace.find_group(&command.stream, &command.group);
+    let policy = group.ok().and_then(|(_, group)| command.resolve(group.policy()));
+    let without_backoff = policy.filter(|policy| policy.backoff.is_none());
+    if without_backoff.as_ref().is_some_and(|policy| policy.jitter_percent.is_some()) {
+        return Err(Refusal::invalid("policy.jitter_percent", "needs a backoff").into());
+    }
+    command.apply(context)?;
+    Ok(PolicySet { lacks_backoff: without_backoff.is_some_and(|policy| Some(1) < policy.max_deliveries) })
+}
+
+/// The stream remembered that its last group was deleted. See [`keeps_backlog_of_deleted_group`](super::groups).
+fn delete_group_of_0_7(command: &DeleteGroup, context: &mut Context<'_>) -> Result<GroupDeleted, Stop> {
+    let deleted = command.apply(context)?;
+    let mut stream = context.state.keyspace.find_stream_mut(&command.stream)?;
+    if deleted.existed && stream.waits_for_group() {
+        stream.change_extensions(|it| it.has_lost_group = true);
+    }
+    Ok(deleted)
 }
 
 pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
@@ -39,14 +78,14 @@ pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Repl
         }
         Command::Offload(Offload::LookAhead(..)) if rules < Rules::V0_6 => return Err(Refusal::Outdated.into()),
         Command::SetPolicy(_) if rules < Rules::V0_6 => {
-            command.apply(context)?;
+            apply_of_0_7(command, context)?;
             PolicySet { lacks_backoff: false }.into()
         }
         Command::Publish(publish) if rules < Rules::V0_4 => {
             Refusal::check_limit("message", publish.payload.len() as u64, MESSAGE_BYTES_MAX as u64)?;
             publish.publish(context).into()
         }
-        _ => command.apply(context)?,
+        _ => apply_of_0_7(command, context)?,
     };
     if let Some(level) = levels::recorded_level(command, &reply) {
         context.state.require_level(level);

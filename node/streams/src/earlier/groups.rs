@@ -2,6 +2,8 @@
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::stream::Stream;
+use crate::stream::counters::Counters;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::Retry;
 use crate::stream::group::pending::Pending;
@@ -55,4 +57,12 @@ pub(super) fn is_suspect(group: &Group, id: EntryId, rules: Rules) -> bool {
         Rules::V0_4 | Rules::V0_5 => group.queue().silent_failure(id).is_some(),
         _ => group.is_suspect(id),
     }
+}
+
+/// A group at `$` was refused only if a last group had been deleted, and the retention would delete some of its entries at `now_ms`.
+pub(super) fn keeps_backlog_of_deleted_group(stream: &Stream, now_ms: u64) -> bool {
+    let &Counters { length, bytes, first_id, .. } = stream.entries.counters();
+    stream.has_waiting_entries()
+        && stream.extensions().has_lost_group
+        && !stream.config().retention.bounds(now_ms).all(|bound| bound.holds(length, bytes, first_id))
 }

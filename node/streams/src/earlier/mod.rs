@@ -24,6 +24,7 @@ use crate::commands::common::rule_set::RuleSet;
 use crate::limits::{REPLY_ITEM_BYTES, VALUE_GROWTH_BYTES_MAX};
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::config::StreamDefaults;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::Retry;
 use crate::types::rules::Rules;
@@ -45,6 +46,15 @@ impl State {
 
 const V0_7: RuleSet = RuleSet {
     apply: commands::apply_of_0_7,
+    stream_defaults: StreamDefaults { idempotency_keys_max: 100, ..StreamDefaults::BUILT_IN },
+    refuses_expired_ids: false,
+    has_waiting_entries: groups::keeps_backlog_of_deleted_group,
+    checks_conditions: false,
+    complete_policy: |policy| policy,
+    outdates_deliveries: false,
+    is_delivery_without_fields: |_, _, _| false,
+    spares_later_streams: false,
+    zero_is_no_deadline: false,
     quotas_count_everything: false,
     checked_by_quota: quotas::checked,
     takes_work: quotas::takes_work,

@@ -48,7 +48,7 @@ fn for_groups(
         return trim(stream, limit, passes);
     }
     stream.trim_for_groups((bounds, limit), references, passes, trimming, |stream, limit, passes| match references {
-        References::Acked => stream.continue_acked_trim(limit, passes, &mut trim),
+        References::Acked | References::Spare => stream.continue_acked_trim(limit, passes, &mut trim),
         References::Keep | References::Delete => trim(stream, limit, passes),
     })
 }
@@ -87,7 +87,7 @@ fn trim_to(
     let left = |stream: &Stream| limit.map(|limit| limit.saturating_sub(removed(stream)));
     loop {
         let trimmed = match references {
-            References::Acked => stream.trim_acked(bound, left(stream), passes, rules, blocks),
+            References::Acked | References::Spare => stream.trim_acked(bound, left(stream), passes, rules, blocks),
             References::Keep if rules < Rules::V0_4 => stream.entries.trim(bound, left(stream), blocks),
             References::Keep | References::Delete => {
                 return stream.trim_to(bound, limit, references, passes, &mut None, blocks);

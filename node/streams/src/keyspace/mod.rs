@@ -17,12 +17,14 @@ pub(crate) mod object;
 mod quota_usage;
 pub(crate) mod restore;
 mod streams;
+mod upgrade;
 
 use std::sync::Arc;
 
 use self::changes::Changes;
 use self::defaults::Patterns;
 use self::object::Object;
+use crate::stream::config::StreamDefaults;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::{DEADLINES_DB, Key};
 use crate::value::Values;
@@ -51,6 +53,8 @@ pub(crate) struct Keyspace {
     pub(crate) values: Values,
     /// They outlast FLUSHALL.
     pub(crate) defaults: Patterns,
+    /// The settings of a new stream whose command names none. They follow from the rules, and are not stored.
+    pub(crate) built_in: StreamDefaults,
     /// The last incarnation: the next one is greater by one.
     incarnations: u64,
     /// No read of any group has returned this token or a greater one since the rules of 0.6.0 began.

@@ -83,7 +83,7 @@ impl Keyspace {
             let incarnation = self.next_incarnation();
             self.link(name, incarnation);
             let info = KeyInfo { key: name.clone(), incarnation, last_change_index: 0, expires_at_ms: None };
-            let config = defaults.map_or_else(StreamConfig::default, StreamConfig::from);
+            let config = StreamConfig::from(defaults.unwrap_or(self.built_in));
             self.objects.insert(incarnation, Object::new(info, Stream::new(incarnation, config)));
             incarnation
         });

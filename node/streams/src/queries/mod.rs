@@ -2,6 +2,7 @@
 //! returns an [`EntryPlan`], which runs after the lock on the state is released.
 
 mod copies;
+mod doubtful_groups;
 mod entries;
 mod entry_status;
 mod groups;
@@ -20,6 +21,7 @@ mod settings;
 mod streams;
 
 pub use copies::{Copies, CopyKind};
+pub use doubtful_groups::DoubtfulGroups;
 pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
 pub use entry_status::{EntryStatus, PendingStage, PendingStatus};
 pub use groups::{COUNTED_MAX, ConsumerInfo, GroupInfo};

@@ -248,7 +248,7 @@ impl Planner<'_> {
     fn wanted_for_room(&self) -> Option<(EntryId, Segment)> {
         let (capacity, counters) = (self.stream.extensions().capacity, self.stream.entries.counters());
         capacity.max_length.or(capacity.max_bytes)?;
-        let is_acked = self.stream.config().retention.references == References::Acked;
+        let is_acked = self.stream.references_of_retention() == References::Acked;
         let mut records = self.segments.iter();
         let (first, record) = records.find(|(first, it)| !(is_acked && self.stream.may_be_unread(*first, it.last)))?;
         capacity.reached(counters.length + u64::from(record.entries), counters.bytes + u64::from(record.bytes), 0)?;

@@ -208,9 +208,8 @@ impl State {
                     if stream.extensions().capacity != Capacity::default() {
                         page.with_capacity.push(name.clone());
                     }
-                    let length = stream.entries.counters().length;
-                    if 0 < length && stream.waits_for_group() {
-                        page.waiting_for_group.push((name.clone(), length));
+                    if stream.has_waiting_entries() {
+                        page.waiting_for_group.push((name.clone(), stream.entries.counters().length));
                     }
                     page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
                 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::resp::{BULK_BYTES, Resp, Written};
 use crate::commands::{Command, Outcome, Reply};
 use crate::limits::REPLY_ENTRY_BYTES;
+use crate::redis::streams::policy_options::word_for;
 use crate::stream::references::Removal;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
@@ -158,8 +159,18 @@ pub fn refused(refusal: &Refusal) -> Resp {
         Refusal::Indexing { .. } => format!("INDEXING {refusal}"),
         Refusal::Held => format!("READONLY {refusal}"),
         Refusal::ReplyNotKept => format!("UNKNOWN {refusal}"),
-        other => format!("ERR {other}"),
+        other => format!("ERR {}", in_words_of_redis(other)),
     })
+}
+
+/// The text of a refusal, with an option's word in place of the name that it has in gRPC.
+pub fn in_words_of_redis(refusal: &Refusal) -> String {
+    let text = refusal.to_string();
+    let (Refusal::InvalidArgument { field, .. } | Refusal::LimitExceeded { field, .. }) = refusal else { return text };
+    match word_for(field) {
+        Some(word) => text.replacen(field, word, 1),
+        None => text,
+    }
 }
 
 /// The stream does not exist, or has no such group.

@@ -29,6 +29,10 @@ pub fn check<E>(
                 false => check_one(permission, &[&settle.stream]).map(|()| checked.push(permission.index)),
             });
         }
+        Command::DeclareQueue(declare) if declare.delete_finished => {
+            check_one(const { named("xcfgset") }, &[&declare.stream])?;
+            permission_of(command)
+        }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
         Command::PauseSchedule(pause) if !pause.paused => Some(const { named("xschedule|resume") }),
         Command::SetDefaults(set) if set.defaults.is_none() => Some(const { named("xdefaults|del") }),

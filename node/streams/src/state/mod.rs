@@ -80,7 +80,7 @@ impl State {
 
     /// The state to which a log is applied. It follows the oldest rules, because only the log says which release has written it.
     pub fn before_first_entry() -> State {
-        State {
+        let mut state = State {
             meta: Meta::default(),
             keyspace: Keyspace::default(),
             timers: Timers::default(),
@@ -94,7 +94,9 @@ impl State {
             command_bytes: 0,
             uncounted_bytes: 0,
             peak_value_bytes: 0,
-        }
+        };
+        state.keyspace.built_in = state.rule_set().stream_defaults;
+        state
     }
 
     /// A clone without sessions, users, nodes and timers. It takes constant time.
@@ -168,6 +170,7 @@ impl State {
         if self.rules() < rules {
             self.keyspace.values.set_limits(&[]);
             self.stored_rules = (Rules::V0_4 < rules).then_some(rules);
+            self.keyspace.built_in = self.rule_set().stream_defaults;
             if self.rule_set().quotas_count_everything {
                 self.keyspace.count_everything();
             }

@@ -77,6 +77,7 @@ impl Builder {
         keyspace.quotas.counts_everything = state.rule_set().quotas_count_everything;
         let offset = state.time_offset();
         state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms, offset)?;
+        state.keyspace.built_in = state.rule_set().stream_defaults;
         state.keyspace.values.configured_bytes_max = state.meta.value_memory_bytes_max;
         state.sessions.schedule(&mut state.timers, state.meta.clock_ms);
         Ok(state)

@@ -40,12 +40,29 @@ pub struct Retention {
     /// Maximum size in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes). `None`: no limit.
     #[n(3)]
     pub max_bytes: Option<u64>,
-    /// What happens to the groups' references. With `Acked`, entries that a group refers to are kept.
+    /// What happens to the groups' references. With `Acked` and `Spare`, entries that a group refers to are kept. A retention without
+    /// limits has `Keep` unless a client has named others.
     #[n(4)]
     pub references: References,
 }
 
 impl Retention {
+    /// These limits with the references that a client has named, if it has.
+    pub fn naming(self, references: Option<References>) -> Retention {
+        let unnamed = if self.has_limit() { References::Spare } else { References::default() };
+        Retention { references: references.unwrap_or(unnamed), ..self }
+    }
+
+    /// The references that a client has named.
+    pub fn named_references(&self) -> Option<References> {
+        Some(self.references).filter(|_| *self != self.naming(None))
+    }
+
+    /// The retention after this one has replaced `present`. If it names no references, the present ones stay.
+    pub(crate) fn replacing(self, present: Retention) -> Retention {
+        if self.references == References::Spare { self.naming(present.named_references()) } else { self }
+    }
+
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         if self.max_age_ms == Some(0) {
             Err(Refusal::invalid("retention.max_age_ms", "must be at least 1"))
@@ -68,7 +85,7 @@ pub(crate) struct Extensions {
     /// Where the last trim of acknowledged entries has stopped. Only the rules of 0.5.0 use it.
     #[n(2)]
     pub(crate) trim_after: Option<EntryId>,
-    /// The last group was deleted under a retention of acknowledged entries.
+    /// The last group was deleted under a retention of acknowledged entries. Only the rules of 0.6.0 and 0.7.0 use it.
     #[n(3)]
     #[cbor(with = "codec::flag", has_nil)]
     pub(crate) has_lost_group: bool,
@@ -123,6 +140,12 @@ impl StreamDefaults {
     /// Refuses values that no stream can have.
     pub(crate) fn check(self) -> Result<(), Refusal> {
         check_idempotency(Some(self.idempotency_duration_s), Some(self.idempotency_keys_max))
+    }
+}
+
+impl Default for StreamDefaults {
+    fn default() -> Self {
+        StreamDefaults::BUILT_IN
     }
 }
 

@@ -72,6 +72,13 @@ pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> O
     Some((letter.id, Fields::from_pairs(letter.fields.iter().copied()).ok()))
 }
 
+/// The id of the entry in a dead letter of any group of this stream. Returns `None` for any other entry.
+pub(crate) fn origin(packed: &[u8], stream: &StreamName) -> Option<EntryId> {
+    let (_, group) =
+        Fields::iter_packed(packed).filter(|(name, _)| *name == DEAD_LETTER_FIELDS[2].as_bytes()).last()?;
+    Some(DeadLetter::parse(Fields::iter_packed(packed), stream, &GroupName::from_bytes(group).ok()?)?.id)
+}
+
 /// The stream in the database `db` from which the last of these entries comes, if that is a local dead letter.
 pub(crate) fn source(entries: &Entries, db: u8, blocks: &dyn Blocks) -> Result<Option<StreamName>, BlockError> {
     let Some(last) = entries.last_live().filter(|last| entries.offloaded_at(*last).is_none()) else { return Ok(None) };

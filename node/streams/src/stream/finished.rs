@@ -34,7 +34,7 @@ impl Stream {
     /// of a missing group is refused, so it must change nothing.
     #[inline]
     pub(crate) fn prepare_acked_retention(&mut self, group: &GroupName) {
-        if self.config.retention.references == References::Acked
+        if self.references_of_retention() == References::Acked
             && self.finished().is_none()
             && self.groups.contains_key(group)
         {

@@ -31,6 +31,7 @@ mod trimmed_unread;
 mod unfinished_index;
 mod usage;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use self::config::{Extensions, StreamConfig};
@@ -43,7 +44,7 @@ use self::unfinished_index::UnfinishedIndex;
 use crate::types::blob::Blob;
 use crate::types::capacity::Capacity;
 use crate::types::cow_map::{CowMap, CowSet};
-use crate::types::names::GroupName;
+use crate::types::names::{GroupName, StreamName};
 use crate::types::quota::Usage;
 use crate::types::refusal::Refusal;
 
@@ -293,6 +294,14 @@ impl Stream {
                 ids.clear();
             }
         }
+    }
+
+    /// The dead-letter streams of its groups.
+    pub(crate) fn dead_letter_streams(&self) -> BTreeSet<&StreamName> {
+        if !self.has_timers() {
+            return BTreeSet::new();
+        }
+        self.groups.values().filter_map(|group| group.policy()?.dead_letter_stream.as_ref()).collect()
     }
 
     /// The scheduled entries, to change them.

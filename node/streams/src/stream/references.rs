@@ -18,6 +18,9 @@ pub enum References {
     /// Entries that a group refers to are not deleted (ACKED).
     #[n(2)]
     Acked,
+    /// Only in a retention that names no references: as `Acked` while the stream has groups, and as `Keep` otherwise.
+    #[n(3)]
+    Spare,
 }
 
 /// The result of deleting an entry.

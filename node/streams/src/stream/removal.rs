@@ -38,7 +38,7 @@ impl Stream {
         match references {
             References::Keep => {}
             References::Delete => self.forget(id),
-            References::Acked => {
+            References::Acked | References::Spare => {
                 let is_undelivered =
                     self.groups.values().any(|group| group.refers_after() < id || !group.position().has_passed(id));
                 if is_undelivered || self.is_pending(id) {
@@ -208,7 +208,7 @@ impl Stream {
             (References::Keep, TrimThreshold::MaxLength(keep)) => counters.length.saturating_sub(keep).min(limit),
             (References::Keep, TrimThreshold::MinId(min_id)) => self.entries.count_before(min_id, limit, blocks)?,
             // These also delete a part of a node, up to the threshold.
-            (References::Delete | References::Acked, _) => limit,
+            (References::Delete | References::Acked | References::Spare, _) => limit,
         };
         Ok(Nodes::new(size, counters.length, counters.bytes, counters.entries_added).round_down(max))
     }
@@ -235,7 +235,9 @@ impl Stream {
                 References::Keep => self
                     .trim_and_keep((bound, limit), room, blocks, |entries, bound| entries.trim(bound, limit, blocks)),
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
-                References::Acked => self.trim_finished((bound, limit), passes, Charge::Kept, blocks),
+                References::Acked | References::Spare => {
+                    self.trim_finished((bound, limit), passes, Charge::Kept, blocks)
+                }
             };
             match trimmed {
                 Err(BlockError::Offloaded(segment)) if self.trim_segment(segment, bound, left(self), references) => {}

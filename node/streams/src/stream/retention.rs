@@ -13,6 +13,7 @@ use crate::encoding::block::BlockError;
 use crate::limits::{FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
+use crate::types::refusal::Refusal;
 
 impl StreamConfig {
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
@@ -26,6 +27,18 @@ impl Retention {
     pub fn has_limit(&self) -> bool {
         let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = self;
         max_length.is_some() || min_id.is_some() || max_age_ms.is_some() || max_bytes.is_some()
+    }
+
+    /// Refuses the id of a new entry that the maximum age would delete at once.
+    pub(crate) fn check_age(&self, id: EntryId, now_ms: u64) -> Result<(), Refusal> {
+        if self.max_age_ms.is_some_and(|age_ms| id.ms.saturating_add(age_ms) < now_ms) {
+            let problem = format!(
+                "the time in {id} is beyond the maximum age of the stream's retention, which would delete the entry at once; let \
+                 the server choose the id, or remove that age"
+            );
+            return Err(Refusal::invalid("id", problem));
+        }
+        Ok(())
     }
 
     /// The limits that are set, as of `now_ms`.
@@ -44,6 +57,16 @@ impl Retention {
 }
 
 impl Stream {
+    /// What the retention does with the references of the present groups. It is never [`References::Spare`].
+    #[inline]
+    pub(crate) fn references_of_retention(&self) -> References {
+        match self.config.retention.references {
+            References::Spare if self.groups.is_empty() => References::Keep,
+            References::Spare => References::Acked,
+            named => named,
+        }
+    }
+
     /// Returns true if the stream has a retention or idempotency keys, so that it can have a deadline.
     pub(crate) fn can_expire(&self) -> bool {
         self.config.retention.has_limit() || self.producers().keys() > 0
@@ -60,7 +83,8 @@ impl Stream {
     fn trim_deadline_ms(&self) -> Option<u64> {
         let &Counters { length, bytes, first_id, .. } = self.entries.counters();
         let retention = &self.config.retention;
-        let finished = self.finished().filter(|_| retention.references == References::Acked && !self.groups.is_empty());
+        let is_acked = self.references_of_retention() == References::Acked;
+        let finished = self.finished().filter(|_| is_acked && !self.groups.is_empty());
         let first_id = match finished {
             Some(finished) => {
                 finished.first().filter(|(first, _)| Some(*first) <= self.entries.last_live())?.0.max(first_id)
@@ -76,7 +100,7 @@ impl Stream {
         let is_held = match finished {
             // This runs with each change of the stream, and a run in vain costs little.
             Some(_) => self.groups.values().take(FEW_GROUPS).any(|group| group.refers_after() < first_id),
-            None if retention.references != References::Acked => false,
+            None if !is_acked => false,
             None => self.referenced_after().map_or(self.extensions().waits_for_group, |position| position < first_id),
         };
         (length > 0 && !is_held).then_some(deadline_ms)
@@ -98,7 +122,7 @@ impl Stream {
             || is_half_used(length, retention.max_length, capacity.max_length)
             || is_half_used(bytes, retention.max_bytes, capacity.max_bytes);
         // Under earlier rules, each run with ACKED reads the backlog.
-        let is_cheap = retention.references != References::Acked || self.finished().is_some();
+        let is_cheap = self.references_of_retention() != References::Acked || self.finished().is_some();
         match is_urgent && is_cheap && retention.has_limit() {
             true if retention.max_age_ms.is_none() && capacity.reached(length, bytes, 0).is_some() => 1,
             true => URGENT_RETENTION_INTERVAL_MS,
@@ -108,7 +132,7 @@ impl Stream {
 
     /// The stored blocks that the retention examines at `now_ms`. `None`: only enforcing it on a clone shows that.
     pub(crate) fn blocks_for_retention(&self, now_ms: u64) -> Option<Vec<BlockSpan>> {
-        let retention = Some(&self.config.retention).filter(|it| it.references == References::Acked)?;
+        let retention = Some(&self.config.retention).filter(|_| self.references_of_retention() == References::Acked)?;
         self.blocks_of_finished(retention.bounds(now_ms))
     }
 
@@ -119,14 +143,9 @@ impl Stream {
             && self.extensions().waits_for_group
     }
 
-    /// Returns true if the entries of a deleted last group wait, and the retention would delete some at `now_ms` if the next group
-    /// skipped them.
-    pub(crate) fn keeps_backlog_of_deleted_group(&self, now_ms: u64) -> bool {
-        let &Counters { length, bytes, first_id, .. } = self.entries.counters();
-        0 < length
-            && self.waits_for_group()
-            && self.extensions().has_lost_group
-            && !self.config.retention.bounds(now_ms).all(|bound| bound.holds(length, bytes, first_id))
+    /// Returns true if the retention keeps entries only because the stream has no group yet.
+    pub(crate) fn has_waiting_entries(&self) -> bool {
+        0 < self.entries.counters().length && self.waits_for_group()
     }
 
     /// About how many entries are beyond the limits of a retention at `now_ms`. It reads no block.
@@ -149,7 +168,7 @@ impl Stream {
         trimming: Trimming<'_>,
     ) -> Result<(u64, u64), BlockError> {
         let Trimming { unix_ms: now_ms, trims_scattered, room_for_copies: mut room, blocks } = trimming;
-        let references = self.config.retention.references;
+        let references = self.references_of_retention();
         let names = if trims_scattered && references == References::Acked { self.outlined_fields() } else { None };
         let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !self.waits_for_group()).collect();
         let trimmed =
@@ -295,7 +314,7 @@ mod tests {
     fn only_a_change_of_the_settings_discards_the_keys() {
         let mut state = State::new();
         let keys = |state: &State| state.keyspace.stream(&stream()).map_or(0, |stream| stream.producers().keys());
-        let cases = [(Some(100), None, 1), (None, Some(100), 1), (Some(99), None, 0), (Some(99), Some(9), 0)];
+        let cases = [(Some(100), None, 1), (None, Some(10_000), 1), (Some(99), None, 0), (Some(99), Some(9), 0)];
         for (duration_s, keys_max, left) in cases {
             apply(&mut state, 0, append(Some("k"))).unwrap();
             assert_eq!(keys(&state), 1);

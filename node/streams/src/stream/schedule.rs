@@ -220,6 +220,20 @@ impl Schedule {
         }
     }
 
+    /// Removes the entries and the recurring schedules with such fields, and returns their number.
+    pub(crate) fn remove_where(&mut self, is_wanted: impl Fn(&Fields) -> bool) -> u64 {
+        let entries = self.iter_from(EntryId::MIN).filter(|(_, fields)| is_wanted(fields));
+        let tickets: Vec<_> = entries.map(|(ticket, _)| ticket).collect();
+        let recurring =
+            self.named().iter().filter(|(_, it)| matches!(it, Named::Recurring(fields, _) if is_wanted(fields)));
+        let names: Vec<_> = recurring.map(|(name, _)| name.clone()).collect();
+        for ticket in &tickets {
+            self.set(*ticket, None);
+        }
+        names.iter().for_each(|name| self.remove_named(name));
+        (tickets.len() + names.len()) as u64
+    }
+
     /// Removes a name together with its entry.
     pub(crate) fn remove_named(&mut self, name: &ScheduleName) {
         if let Some(Named::Once(ticket)) = self.set_named(name, None) {

@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 use sha2::{Digest, Sha256};
 
+use super::entry::Fields;
 use super::pair_order::order_by_pair;
 
 /// The first 128 bits of the SHA-256 of a key. Nobody can find two keys with the same hash, so it replaces the key everywhere. The
@@ -22,6 +23,11 @@ impl KeyHash {
     pub fn of(key: &[u8]) -> KeyHash {
         let digest: [u8; 32] = Sha256::digest(key).into();
         KeyHash::take(&mut &digest[..]).unwrap_or_default()
+    }
+
+    /// Returns true if an entry with these packed fields has this key in `field`.
+    pub(crate) fn is_in(self, packed: &[u8], field: &[u8]) -> bool {
+        Fields::find_packed(packed, field).is_some_and(|value| KeyHash::of(value) == self)
     }
 
     /// Appends its 16 bytes.

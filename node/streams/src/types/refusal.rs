@@ -28,7 +28,7 @@ pub enum Refusal {
     },
     /// A list, a count or an entry is too large.
     #[n(1)]
-    #[error("{field} exceeds the limit of {limit}")]
+    #[error("{field} exceeds the limit of {}", show_limit(field, *.limit))]
     LimitExceeded {
         /// The field's name in the .proto file.
         #[n(0)]
@@ -232,7 +232,8 @@ pub enum Refusal {
     /// A batch settles a delivery that its consumer does not have.
     #[n(29)]
     #[error(
-        "the consumer does not have this delivery of {id}: its lease has ended, or the entry was claimed or settled"
+        "the consumer does not have this delivery of {id}: its lease has ended, the entry was claimed or settled, or the group \
+         was moved back"
     )]
     LeaseLost {
         #[n(0)]
@@ -290,6 +291,15 @@ pub enum Refusal {
     #[n(35)]
     #[error("{0}")]
     QuotaReached(#[n(0)] Box<QuotaReached>),
+    /// An append with a condition in a transaction is a duplicate, so the other writes of the transaction were stored with it.
+    #[n(36)]
+    #[error(
+        "this transaction was stored before, when its conditional append got the id {first_id}; nothing was stored again"
+    )]
+    StoredBefore {
+        #[n(0)]
+        first_id: EntryId,
+    },
 }
 
 impl ClusterLimits {
@@ -391,6 +401,20 @@ fn decode_inner<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Box<Refusal>,
         return Err(minicbor::decode::Error::message("too many nested refusals"));
     }
     d.decode_with(context)
+}
+
+/// A duration gets its unit.
+fn show_limit(field: &str, limit: u64) -> String {
+    const DAY_MS: u64 = 86_400_000;
+    if field.ends_with("_ms") && DAY_MS < limit && limit.is_multiple_of(DAY_MS) {
+        format!("{} days", limit / DAY_MS)
+    } else if field.ends_with("_ms") {
+        format!("{limit} ms")
+    } else if field.ends_with("_s") {
+        format!("{limit} s")
+    } else {
+        limit.to_string()
+    }
 }
 
 fn show_change(last_change_index: &Option<u64>) -> String {

@@ -34,6 +34,9 @@ pub enum Rules {
     #[n(4)]
     V0_7,
     /// A quota counts and bounds everything that belongs to its keys. A read of a missing group leaves the row of its stream unchanged.
+    /// Each policy has a backoff, and a stream remembers 10,000 idempotency keys. A move of a group makes its deliveries outdated. A claim
+    /// with JUSTID from another consumer is a delivery. A cancellation and an erasure also delete dead letters. A repeated conditional
+    /// transaction, an id beyond the maximum age, and a first group that would skip waiting entries are refused.
     #[n(5)]
     V0_8,
 }

@@ -690,7 +690,7 @@ impl Loss {
                     .get_mut(&delete.group)
                     .map(|group| group.deleted_consumers.insert(delete.consumer.clone()));
             }
-            Command::CreateGroup(_) | Command::SetGroupPosition(_) => {
+            Command::CreateGroup(_) | Command::DeclareQueue(_) | Command::SetGroupPosition(_) => {
                 for (states, (name, group)) in std::iter::from_fn(|| states).zip(&mut since.groups) {
                     if let [old, Some(new)] =
                         states.map(|state| state.keyspace.find_group(key, name).ok().map(|(_, group)| group))

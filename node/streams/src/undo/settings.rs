@@ -23,9 +23,9 @@ pub fn describe_retention(
         max_bytes.map(|bytes| format!("{bytes} bytes")),
     ];
     let limits = limits.into_iter().flatten().collect::<Vec<_>>().join(", ");
-    // The same limits without ACKED would delete unread entries.
     let references = match references {
-        References::Keep => "",
+        References::Spare => "",
+        References::Keep => ", with --references keep",
         References::Delete => ", with --references delete",
         References::Acked => ", with --references acked",
     };
@@ -47,7 +47,7 @@ pub(super) fn choose(
         let by_default = state.keyspace.defaults.for_stream(&loss.damage.key, None).retention.unwrap_or_default();
         let is_own = config.retention != by_default || live.is_some_and(|it| it.extensions().has_own_retention);
         let retention = if is_own { config.retention } else { lost.config().retention };
-        let is_default = StreamConfig { retention: Retention::default(), ..config } == StreamConfig::default();
+        let is_default = StreamConfig { retention: Retention::default(), ..config } == state.keyspace.built_in.into();
         config = StreamConfig { retention, ..if is_default { *lost.config() } else { config } };
     }
     let Retention { max_length, min_id, max_age_ms, max_bytes, references } = config.retention;

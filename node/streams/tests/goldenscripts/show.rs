@@ -88,6 +88,7 @@ fn reply(reply: &Reply) -> String {
         | Reply::UpgradeFinished(_)
         | Reply::KeyFieldSet(_)
         | Reply::KeyErased(_)
+        | Reply::QueueDeclared(_)
         | Reply::RecurringSet(_)
         | Reply::SchedulePaused(_)
         | Reply::ScheduleTriggered(_)

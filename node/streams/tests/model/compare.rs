@@ -159,7 +159,7 @@ fn retention(model: &Model, core: &State) -> Result<(), String> {
         let mut after = stream.clone();
         let trimmed = retain(&mut after, model.unix_ms(), &mut Corners::default());
         let has_work = trimmed + expire(&mut after, model.unix_ms()) > 0;
-        let may_keep = stream.config.retention.references == References::Acked;
+        let may_keep = matches!(stream.config.retention.references, References::Acked | References::Spare);
         let timers: Vec<_> =
             core.timers().filter(|(_, timer)| **timer == Timer::Key(name.clone())).map(|(ms, _)| ms).collect();
         let delay_ms = limits::RETENTION_INTERVAL_MS << if may_keep { limits::RETENTION_DOUBLINGS_MAX } else { 0 };

@@ -147,6 +147,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         Refusal::NoKeyField { .. } => "NoKeyField",
         Refusal::Indexing { .. } => "Indexing",
         Refusal::KeyLastIdDiffers { .. } => "KeyLastIdDiffers",
+        Refusal::StoredBefore { .. } => "StoredBefore",
         Refusal::OperationRefused { .. } => "OperationRefused",
         Refusal::SessionNotFound { .. }
         | Refusal::SequenceOutOfWindow { .. }

@@ -72,6 +72,7 @@ enum Kind {
     Query,
     Batch,
     SetPolicy,
+    DeclareQueue,
     PauseGroup,
     Settle,
     Redrive,
@@ -125,6 +126,7 @@ const KEY_KINDS: &[(u64, Kind)] = &[
 /// The commands that a run with policies has in addition.
 const POLICY_KINDS: &[(u64, Kind)] = &[
     (12, Kind::SetPolicy),
+    (2, Kind::DeclareQueue),
     (4, Kind::PauseGroup),
     (25, Kind::Settle),
     (8, Kind::Redrive),
@@ -358,6 +360,10 @@ impl Generator {
                     self.random.seldom(5, |random| OPTIONS.into_iter().filter(|_| random.once_in(3)).collect());
                 SetPolicy { stream: name, group, policy: policy.map(Box::new), update }.into()
             }
+            Kind::DeclareQueue => {
+                let options = self.group_policy(stream, &group);
+                DeclareQueue::new(name, group, options, self.random.once_in(8)).unwrap().into()
+            }
             Kind::PauseGroup => PauseGroup { stream: name, group, paused: self.random.once_in(4) }.into(),
             Kind::Settle => self.settle(name, group, consumer, model).into(),
             Kind::Redrive => {
@@ -461,7 +467,8 @@ impl Generator {
         let new_key = random.seldom(2, |random| random.weighted(&[(20, "n"), (10, "m"), (1, "")]).as_bytes().to_vec());
         Policy {
             lease_ms: lease_ms.filter(|_| !random.once_in(5)),
-            backoff,
+            // The default backoff is longer than most of a run.
+            backoff: backoff.or_else(|| (!random.once_in(8)).then_some(Backoff::NO_PAUSE)),
             max_deliveries,
             dead_letter_stream: has_target.then(|| random.pick(&self.names.streams[1..])),
             ordering_key: old_key.filter(|_| !random.once_in(5)).or(new_key),
@@ -502,7 +509,6 @@ impl Generator {
             let has_partitions = [&policy.ordering_key, &policy.priority_field, &policy.fairness_field] != [&None; 3];
             policy.lookahead = policy.lookahead.filter(|_| has_partitions);
             policy.max_in_flight_per_tenant = policy.max_in_flight_per_tenant.filter(|_| policy.turn_field().is_some());
-            policy.jitter_percent = policy.jitter_percent.filter(|_| policy.backoff.is_some());
         }
         policy
     }
@@ -768,6 +774,7 @@ impl Generator {
             max_bytes: random.seldom(3, |random| random.below(bytes + 100)),
             references,
         });
+        let retention = retention.map(|it| if random.once_in(3) { it.naming(None) } else { it });
         ConfigureStream {
             stream,
             create_stream: random.once_in(2),

@@ -388,8 +388,9 @@ fn tell(text: &mut String, command: &Command) {
             writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();
             return requests.iter().for_each(|request| tell(text, request));
         }
-        // The language lacks key fields and named schedules.
+        // The language lacks key fields, queues and named schedules.
         Command::SetKeyField(_)
+        | Command::DeclareQueue(_)
         | Command::SetRecurring(_)
         | Command::PauseSchedule(_)
         | Command::TriggerSchedule(_)

@@ -4,7 +4,6 @@ use millstream_streams::*;
 use millstream_streams_model::Model;
 
 use crate::jobs::{Jobs, names};
-use crate::support::redis_command;
 
 fn with_model(policy: &str) -> Jobs {
     Jobs::checked_by(Some(Model::default()), policy)
@@ -120,17 +119,4 @@ fn a_group_that_is_created_again_repeats_no_token() {
         jobs.run("XGROUP POLICY s g LEASE 100");
     }
     assert_eq!(tokens, [0, 2, 4, 6]);
-}
-
-#[test]
-fn a_policy_that_retries_without_a_pause_is_reported() {
-    let mut jobs = Jobs::new("LEASE 100");
-    for (options, expected) in [
-        ("MAXDELIVERIES 1 DEADLETTER dead", false),
-        ("UPDATE MAXDELIVERIES 5", true),
-        ("UPDATE BACKOFF 1000 60000", false),
-    ] {
-        let outcome = jobs.apply(redis_command(0, &format!("XGROUP POLICY s g {options}"))).outcome;
-        assert_eq!(outcome, Ok(PolicySet { lacks_backoff: expected }.into()), "{options}");
-    }
 }

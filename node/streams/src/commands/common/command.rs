@@ -11,7 +11,10 @@ use crate::encoding::digest::Summary;
 use crate::levels::Version;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::stream::config::Retention;
 use crate::stream::entries::StoredEntry;
+use crate::stream::group::policy::Policy;
+use crate::stream::references::References;
 use crate::stream::settings::StreamSettings;
 use crate::timers::Timer;
 use crate::types::cluster_limits::ClusterLimit;
@@ -266,6 +269,12 @@ impl Command {
             && self.operations().any(|operation| match operation {
                 Command::Append(_) | Command::Ack(_) => false,
                 Command::RunScript(_) | Command::Redrive(_) => true,
+                // These also search the dead-letter streams.
+                Command::DeleteEntries(DeleteEntries { stream, references: References::Delete, .. })
+                | Command::EraseKey(EraseKey { stream, .. }) => {
+                    let of_letters = state.keyspace.stream(stream).into_iter().flat_map(|it| it.dead_letter_streams());
+                    of_letters.chain([stream]).any(is_offloaded)
+                }
                 operation => operation.keys().into_iter().any(is_offloaded),
             })
     }
@@ -412,12 +421,42 @@ impl Command {
     /// Returns true if a node of the previous version could not decode the command, or would ignore a part of it. Such a command
     /// is refused until the upgrade is finished.
     pub fn needs_newest_level(&self) -> bool {
+        let is_sparing = |retention: Retention| retention.references == References::Spare;
         self.operations().any(|operation| match operation {
             Command::SetRecurring(set) => set.declarer.is_some(),
-            Command::CreateCluster(_) => true,
+            Command::CreateCluster(_) | Command::DeclareQueue(_) => true,
+            Command::SetPolicy(set) => set.needs_newest_level(),
+            Command::ConfigureStream(configure) => configure.retention.is_some_and(is_sparing),
+            Command::SetDefaults(SetDefaults { defaults: Some(defaults), .. }) => {
+                defaults.retention.is_some_and(is_sparing)
+                    || defaults.policy.as_ref().is_some_and(Policy::needs_newest_level)
+            }
             Command::FinishUpgrade(finish) => finish.version == Version::NEWEST,
             _ => false,
         })
+    }
+
+    /// The command as the previous version writes it, if it has a retention that names no references. The end of the upgrade makes
+    /// that retention [spare](References::Spare) what groups need.
+    pub fn with_retentions_of_previous_version(&self) -> Option<Command> {
+        let mut command = self.clone();
+        command.keep_references();
+        Some(command).filter(|command| command != self)
+    }
+
+    fn keep_references(&mut self) {
+        let retention = match self {
+            Command::Batch(Batch { operations: commands, .. })
+            | Command::Pipeline(Pipeline { requests: commands, .. }) => {
+                return commands.iter_mut().for_each(Command::keep_references);
+            }
+            Command::ConfigureStream(configure) => configure.retention.as_mut(),
+            Command::SetDefaults(set) => set.defaults.as_mut().and_then(|defaults| defaults.retention.as_mut()),
+            _ => None,
+        };
+        if let Some(retention) = retention.filter(|retention| retention.references == References::Spare) {
+            retention.references = References::Keep;
+        }
     }
 
     /// Returns true if a large proposal with the command may be written in [parts](crate::Part).
@@ -426,7 +465,7 @@ impl Command {
         let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
         let may_be_large = |operation: &Command| match operation {
             Command::WriteValues(_) | Command::RunScript(_) | Command::CommitScripts(_) => true,
-            Command::ScheduleEntry(_) | Command::SetPolicy(_) | Command::Import(_) => true,
+            Command::ScheduleEntry(_) | Command::SetPolicy(_) | Command::DeclareQueue(_) | Command::Import(_) => true,
             Command::Query(Query::Values(_)) => is_transaction,
             Command::Publish(publish) => is_large(publish.payload.len()),
             _ => false,

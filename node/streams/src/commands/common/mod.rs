@@ -8,11 +8,15 @@
 //! - [`full_streams`], [`quota_check`] and [`quota_rules`] refuse requests for which there is no room. [`declarers`] lets the write
 //!   rate of a user bound its recurring schedules.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
-//! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
+//! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share. [`conditions`] refuses
+//!   a transaction that was stored before.
+//! - [`dead_letters`] finds those of cancelled and erased entries.
 
 pub(super) mod applied;
 pub(crate) mod apply;
 pub(super) mod command;
+pub(super) mod conditions;
+pub(super) mod dead_letters;
 mod declarers;
 pub(super) mod effects;
 mod expiry;

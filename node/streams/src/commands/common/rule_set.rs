@@ -16,6 +16,7 @@ use crate::quotas::QuotaState;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::append::FieldsFrom;
+use crate::stream::config::StreamDefaults;
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::{Retry, RetryOfLost};
@@ -49,7 +50,23 @@ pub(crate) struct RuleSet {
     pub(crate) skips_per_work: u64,
     /// See [`Trimming::trims_scattered`].
     pub(crate) trims_scattered: bool,
+    /// The settings of a new stream whose command names none.
+    pub(crate) stream_defaults: StreamDefaults,
+    /// An append is refused if its id is already beyond the maximum age of the retention.
+    pub(crate) refuses_expired_ids: bool,
+    /// Whether a first group at `$` is refused, at a Unix time in milliseconds.
+    pub(crate) has_waiting_entries: fn(&Stream, u64) -> bool,
+    /// A transaction is [checked](super::conditions) for a repetition, and for conditions that it breaks itself.
+    pub(crate) checks_conditions: bool,
 
+    pub(crate) complete_policy: fn(Policy) -> Policy,
+    /// A move of a group with a policy makes all deliveries after the new position outdated, and their acknowledgements count as refused.
+    pub(crate) outdates_deliveries: bool,
+    pub(crate) is_delivery_without_fields: fn(&Group, EntryId, u64) -> bool,
+    /// In a read of the pending entries of several streams, a last delivery counts only at the start of the reply.
+    pub(crate) spares_later_streams: bool,
+    /// See [`DeadlineClock::zero_is_none`](crate::stream::group::policy::expiry::DeadlineClock::zero_is_none).
+    pub(crate) zero_is_no_deadline: bool,
     pub(crate) set_policy: fn(&mut Group, Option<&Policy>, u64) -> Result<(), Refusal>,
     pub(crate) acknowledge_read: fn(&ReadGroup, &Delivered, &mut Context<'_>),
     pub(crate) extend_lease: fn(&mut Group, Pending, u64),
@@ -105,7 +122,16 @@ impl RuleSet {
         enforce_retention: enforce_retention::enforce,
         skips_per_work: SKIPS_PER_WORK,
         trims_scattered: true,
+        stream_defaults: StreamDefaults::BUILT_IN,
+        refuses_expired_ids: true,
+        has_waiting_entries: |stream, _| stream.has_waiting_entries(),
+        checks_conditions: true,
 
+        complete_policy: Policy::with_default_backoff,
+        outdates_deliveries: true,
+        is_delivery_without_fields: Group::is_delivery_without_fields,
+        spares_later_streams: true,
+        zero_is_no_deadline: true,
         set_policy: Group::set_policy,
         acknowledge_read: ReadGroup::acknowledge,
         extend_lease: Group::extend_lease,

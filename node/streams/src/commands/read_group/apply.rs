@@ -5,6 +5,7 @@ use super::{Delivered, Delivery, GroupRead, GroupReadFrom, Obstacles, ReadGroup,
 use crate::commands::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::quota::QuotaPart;
@@ -38,7 +39,8 @@ impl Apply for ReadGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Delivered, Stop> {
-        let unix_ms = context.unix_ms();
+        let rules = context.state.rule_set();
+        let clock = DeadlineClock { unix_ms: context.unix_ms(), zero_is_none: rules.zero_is_no_deadline };
         let keyspace = &mut context.state.keyspace;
         // Before any delivery: one missing group refuses the whole read.
         let mut suspects = Suspects::before(self, keyspace, context.now_ms)?;
@@ -60,13 +62,14 @@ impl Apply for ReadGroup {
             match from {
                 // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
                 GroupReadFrom::PendingAfter(after) => {
-                    *delivery = reader.repeat_pending(*after, self, &mut budget)?;
+                    let follows_others = rules.spares_later_streams && suspects.has_own_before(position);
+                    *delivery = reader.repeat_pending(*after, self, follows_others, &mut budget)?;
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {
                     let is_alone = suspects.is_allowed;
                     *delivery =
-                        reader.deliver_by_policy(self, unix_ms, is_alone, lacks_room, &mut budget, &mut obstacles)?;
+                        reader.deliver_by_policy(self, clock, is_alone, lacks_room, &mut budget, &mut obstacles)?;
                 }
                 GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
             }

@@ -5,16 +5,17 @@ use super::selection::Selection;
 use super::{Delivery, Obstacles, ReadGroup, Reader, Redelivery, one_more};
 use crate::encoding::block::BlockError;
 use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 
 impl Reader<'_> {
-    /// `unix_ms` is the time for deadlines. `is_alone`: the reply has no other entries, so it may consist of a suspect. `lacks_room`: the
+    /// `is_alone`: the reply has no other entries, so it may consist of a suspect. `lacks_room`: the
     /// quota refuses a read that adds pending or waiting entries.
     pub(super) fn deliver_by_policy(
         mut self,
         read: &ReadGroup,
-        unix_ms: u64,
+        clock: DeadlineClock,
         is_alone: bool,
         lacks_room: bool,
         budget: &mut Budget,
@@ -25,7 +26,7 @@ impl Reader<'_> {
         // 1. The limits decide how many entries the consumer may get.
         let capacity = group.capacity_for(consumer);
         if capacity == 0 {
-            return self.claim_at_limit(read, unix_ms, is_alone, budget);
+            return self.claim_at_limit(read, clock, is_alone, budget);
         }
         let mut count = capacity.min(group.limits().rate_allowance(now_ms)).min(read.count() as u64) as usize;
         if count == 0 {
@@ -56,18 +57,18 @@ impl Reader<'_> {
 
         // 4. Retries and waiting entries precede new ones. Only the probe of an open circuit breaker is a new entry if possible, because
         // those that have failed may be the cause.
-        let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms, unix_ms);
+        let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms, clock);
         let is_probe = group.limits().is_circuit_open();
         let takes_new = passes_entries && !looks_ahead;
         let mut new = Vec::new();
         if is_probe && takes_new {
-            new = scan.take_new(group, count, unix_ms, budget)?;
+            new = scan.take_new(group, count, clock, budget)?;
         }
         if new.is_empty() {
             selection.fill(group, is_probe, read.claim_min_idle_ms, budget)?;
         }
         if !is_probe && takes_new {
-            new = scan.take_new(group, selection.room(), unix_ms, budget)?;
+            new = scan.take_new(group, selection.room(), clock, budget)?;
         }
         let missing = selection.missing.or(scan.missing);
         // The entries behind expired ones may be deferred, so that only the next read finds them.
@@ -85,7 +86,7 @@ impl Reader<'_> {
     fn claim_at_limit(
         mut self,
         read: &ReadGroup,
-        unix_ms: u64,
+        clock: DeadlineClock,
         is_alone: bool,
         budget: &mut Budget,
     ) -> Result<Delivery, BlockError> {
@@ -101,7 +102,7 @@ impl Reader<'_> {
         }
         let room = group.capacity_of(consumer);
         let count = if room == 0 { count } else { count.min(room) };
-        let mut selection = Selection::new(entries, blocks, count as usize, is_alone, now_ms, unix_ms);
+        let mut selection = Selection::new(entries, blocks, count as usize, is_alone, now_ms, clock);
         if room == 0 {
             selection.take_own_idle(group, consumer, min_idle_ms, budget)?;
         } else {

@@ -11,11 +11,13 @@ impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not counted.
     ///
     /// A suspect is the only entry of its stream. The other streams of the read still return the consumer's entries, because a worker
-    /// takes an empty list for their end.
+    /// takes an empty list for their end. `follows_others`: an earlier stream of the reply has entries. The worker may crash on those
+    /// before it gets to this stream, so a last delivery does not count.
     pub(super) fn repeat_pending(
         self,
         after: EntryId,
         read: &ReadGroup,
+        follows_others: bool,
         budget: &mut Budget,
     ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
@@ -47,7 +49,9 @@ impl Reader<'_> {
             delivery.ids.push(pending.id);
             has_others = true;
             if is_delivery {
-                counted.push(*pending);
+                if !(follows_others && group.is_last_delivery_next(pending.id)) {
+                    counted.push(*pending);
+                }
             } else if counts && group.policy().is_some() {
                 deleted.push(pending.id);
             }

@@ -5,6 +5,7 @@ use super::scan::Scan;
 use crate::encoding::block::BlockError;
 use crate::limits::HOLD_WORK;
 use crate::stream::group::Group;
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::stream::group::policy::{Class, Policy};
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
@@ -21,18 +22,18 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Passes entries until it has selected `count` that need not wait, and have not expired at `unix_ms`. The caller delivers them.
+    /// Passes entries until it has selected `count` that need not wait, and have not expired by `clock`. The caller delivers them.
     pub(super) fn take_new(
         &mut self,
         group: &mut Group,
         count: usize,
-        unix_ms: u64,
+        clock: DeadlineClock,
         budget: &mut Budget,
     ) -> Result<Vec<EntryId>, BlockError> {
         if count == 0 {
             return Ok(Vec::new());
         }
-        self.unix_ms = unix_ms;
+        self.clock = clock;
         self.pass_entries(group, Ranges::new(group.unread().listed_up_to()), count, budget)
     }
 
@@ -64,7 +65,7 @@ impl Scan<'_> {
                 && key.is_none_or(|key| !group.queue().has_key(key))
                 && ranges.get(group, partition).is_none()
             {
-                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.unix_ms) {
+                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.clock) {
                     if !self.examine(entry) {
                         return false;
                     }

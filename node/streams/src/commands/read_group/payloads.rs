@@ -52,7 +52,9 @@ impl Delivery {
         payloads: impl Iterator<Item = Option<Entry>>,
     ) -> impl Iterator<Item = DeliveredEntry> {
         let entries = self.ids.iter().zip(payloads).enumerate().map(|(i, (&id, entry))| {
-            let before = self.claimed.get(i).copied().unwrap_or(Redelivery { idle_ms: 0, delivery_count: 0 });
+            // An entry that has waited for its turn has no time of an earlier delivery.
+            let before = self.claimed.get(i).copied().filter(|before| 0 < before.delivery_count);
+            let before = before.unwrap_or(Redelivery { idle_ms: 0, delivery_count: 0 });
             DeliveredEntry { id, entry, before, token: self.first_token.map(|first| first + i as u64) }
         });
         entries.filter(move |delivered| delivered.entry.is_some() || from != GroupReadFrom::New)

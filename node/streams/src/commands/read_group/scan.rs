@@ -6,6 +6,7 @@ use crate::limits::{SCAN_BYTES_PER_WORK, WAITING_WORK};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::policy::Class;
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::stream::group::unread::Partition;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
@@ -22,8 +23,8 @@ pub(crate) struct Scan<'a> {
     pub(crate) missing: Option<SegmentRef>,
     /// The scan has rebuilt some pages of deferred ids, and others are still missing.
     pub(super) is_rebuilding: bool,
-    /// The time for the deadlines of the entries that it selects, in milliseconds since the Unix epoch.
-    pub(super) unix_ms: u64,
+    /// For the entries that it selects.
+    pub(super) clock: DeadlineClock,
 }
 
 impl<'a> Scan<'a> {
@@ -32,7 +33,7 @@ impl<'a> Scan<'a> {
             entries,
             blocks,
             is_rebuilding: false,
-            unix_ms: 0,
+            clock: DeadlineClock::default(),
             work_max: budget.available_work(u64::MAX) / 2,
             work: 0,
             missing: None,

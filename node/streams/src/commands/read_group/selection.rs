@@ -8,6 +8,7 @@ use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::Class;
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::segment::SegmentRef;
@@ -19,8 +20,7 @@ pub(super) struct Selection<'a> {
     count: usize,
     pub(super) taken: Vec<Pending>,
     now_ms: u64,
-    /// The same time for deadlines, in milliseconds since the Unix epoch.
-    unix_ms: u64,
+    clock: DeadlineClock,
     /// It has made a dead letter of a waiting entry.
     pub(super) has_expired: bool,
     /// The reply has no entries of other streams or commands.
@@ -38,7 +38,7 @@ impl<'a> Selection<'a> {
         count: usize,
         is_alone: bool,
         now_ms: u64,
-        unix_ms: u64,
+        clock: DeadlineClock,
     ) -> Self {
         let cursor = entries.cursor(blocks);
         Self {
@@ -47,7 +47,7 @@ impl<'a> Selection<'a> {
             count,
             taken: Vec::new(),
             now_ms,
-            unix_ms,
+            clock,
             has_expired: false,
             is_alone,
             has_suspect: false,
@@ -193,7 +193,7 @@ impl<'a> Selection<'a> {
             // The reads have not applied a new filter to all waiting entries yet.
             Some(entry) if group.limits().reclassify_after().is_some() && group.filter_waiting(entry) => {}
             Some(entry)
-                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.unix_ms)
+                if let Some(reason) = group.limits().expiry_reason(id, entry.packed(), self.clock)
                     && !crate::mutant!(ExpiredEntryDelivered) =>
             {
                 budget.spend_work(HOLD_WORK + entry.packed_len() as u64 / SCAN_BYTES_PER_WORK);

@@ -11,6 +11,8 @@ use crate::types::refusal::Refusal;
 pub(super) struct Suspects {
     /// The positions of the streams that would probably deliver a suspect next.
     next_in: Vec<usize>,
+    /// The position of the first stream that returns pending entries of the consumer.
+    first_with_own: Option<usize>,
     /// The reply has no other entries.
     pub(super) is_allowed: bool,
     /// The reply has a suspect, and is complete.
@@ -21,7 +23,12 @@ impl Suspects {
     /// Refuses a read of several streams if one lacks the group.
     #[inline]
     pub(super) fn before(read: &ReadGroup, keyspace: &Keyspace, now_ms: u64) -> Result<Suspects, Refusal> {
-        let mut suspects = Suspects { next_in: Vec::new(), is_allowed: !read.is_continuation, is_delivered: false };
+        let mut suspects = Suspects {
+            next_in: Vec::new(),
+            first_with_own: None,
+            is_allowed: !read.is_continuation,
+            is_delivered: false,
+        };
         if read.streams.len() == 1 {
             return Ok(suspects);
         }
@@ -34,6 +41,7 @@ impl Suspects {
                     let consumer = group.consumers().named(&read.consumer);
                     let next = consumer.and_then(|it| it.pending().range((Excluded(*after), Unbounded)).next());
                     suspects.is_allowed &= next.is_none();
+                    suspects.first_with_own = suspects.first_with_own.or(next.map(|_| position));
                     if next.is_some_and(|id| group.is_suspect_if_repeated(*id)) {
                         suspects.next_in.push(position);
                     }
@@ -48,6 +56,11 @@ impl Suspects {
     pub(super) fn order(&self, streams: usize) -> impl Iterator<Item = usize> + use<> {
         let first = self.next_in.clone();
         first.clone().into_iter().chain((0..streams).filter(move |position| first.binary_search(position).is_err()))
+    }
+
+    /// Returns true if a stream before this position returns pending entries of the consumer.
+    pub(super) fn has_own_before(&self, position: usize) -> bool {
+        self.first_with_own.is_some_and(|first| first < position)
     }
 
     pub(super) fn note(&mut self, delivery: &Delivery) {

@@ -92,6 +92,7 @@ impl State {
         let name = match operation {
             _ if patterns == 0 => return 0,
             Command::CreateGroup(create) => Some(&create.stream),
+            Command::DeclareQueue(declare) => Some(&declare.stream),
             Command::Append(append) => Some(&append.stream).filter(|stream| !self.is_stream(stream)),
             Command::Query(_) | Command::Ack(_) | Command::ReadGroup(_) => None,
             operation => operation.keys().pop().filter(|stream| !self.is_stream(stream)),

@@ -63,11 +63,11 @@ fn take_key_field(arguments: &mut Arguments<'_>, setting: &mut Option<Blob>) -> 
 /// `[MAXLEN entries] [MAXAGE ms] [MAXBYTES bytes] [KEEPREF|DELREF|ACKED]`.
 fn retention(arguments: &mut Arguments<'_>) -> Parsed<Retention> {
     let mut retention = Retention::default();
-    let Retention { max_length, max_age_ms, max_bytes, references, .. } = &mut retention;
+    let Retention { max_length, max_age_ms, max_bytes, .. } = &mut retention;
     let mut limits = [("MAXLEN", max_length), ("MAXAGE", max_age_ms), ("MAXBYTES", max_bytes)];
     let before = append::references(arguments);
     while take_limit(arguments, &mut limits)? {}
-    *references = before.or_else(|| append::references(arguments)).unwrap_or_default();
+    let retention = retention.naming(before.or_else(|| append::references(arguments)));
     retention
         .has_limit()
         .then_some(retention)
@@ -103,16 +103,17 @@ pub(crate) fn list_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
 fn describe((pattern, defaults): &(Blob, Defaults)) -> Resp {
     let retention = defaults.retention.map(|Retention { max_length, min_id, max_age_ms, max_bytes, references }| {
         let references = match references {
-            References::Keep => "KEEPREF",
-            References::Delete => "DELREF",
-            References::Acked => "ACKED",
+            References::Keep => encode::text("KEEPREF"),
+            References::Delete => encode::text("DELREF"),
+            References::Acked => encode::text("ACKED"),
+            References::Spare => Resp::Null,
         };
         vec![
             ("max-length", optional(max_length)),
             ("min-id", min_id.map_or(Resp::Null, encode::id)),
             ("max-age", optional(max_age_ms)),
             ("max-bytes", optional(max_bytes)),
-            ("references", encode::text(references)),
+            ("references", references),
         ]
     });
     let offload =

@@ -1,7 +1,7 @@
-//! Parses XGROUP POLICY.
+//! Parses XGROUP POLICY and XGROUP QUEUE.
 
 use super::policy::positive;
-use crate::commands::SetPolicy;
+use crate::commands::{DeclareQueue, SetPolicy};
 use crate::limits::FILTER_VALUES_MAX;
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
 use crate::redis::call::{Call, Encoder};
@@ -49,6 +49,53 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
     ))
 }
 
+/// DELETEFINISHED may stand before or after the options.
+pub(crate) fn declare_queue(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (stream, group) = (arguments.stream()?, arguments.group()?);
+    let is_first = arguments.take_word("DELETEFINISHED");
+    let (policy, _) = options(arguments, false)?;
+    let delete_finished = is_first || arguments.take_word("DELETEFINISHED");
+    if !arguments.is_empty() {
+        return Err(arguments.invalid_tail("XGROUP"));
+    }
+    let declare = DeclareQueue::new(stream, group, policy, delete_finished);
+    Ok(Call::command(declare.map_err(|refusal| ErrorReply::err(refusal.to_string()))?, encode))
+}
+
+/// The word of an option, for the name of a field in a refusal.
+pub(crate) fn word_for(field: &str) -> Option<&'static str> {
+    Some(match field {
+        "policy.lease_ms" => "LEASE",
+        "policy.backoff.min_ms" => "the minimum of BACKOFF",
+        "policy.backoff.max_ms" => "the maximum of BACKOFF",
+        "policy.max_deliveries" => "MAXDELIVERIES",
+        "policy.dead_letter_stream" => "DEADLETTER",
+        "policy.ordering_key" => "ORDERBY",
+        "policy.max_in_flight" => "MAXINFLIGHT",
+        "policy.max_in_flight_per_consumer" => "CONSUMERINFLIGHT",
+        "policy.max_in_flight_per_tenant" => "TENANTINFLIGHT",
+        "policy.jitter_percent" => "JITTER",
+        "policy.circuit_breaker.failures" => "the failures of BREAKER",
+        "policy.circuit_breaker.pause_ms" => "the pause of BREAKER",
+        "policy.rate_limit.entries" => "the count of RATE",
+        "policy.rate_limit.period_ms" => "the period of RATE",
+        "policy.rate_limit.field" => "RATEBY",
+        "policy.rate_limit.burst" => "BURST",
+        "policy.priority_field" => "PRIORITY",
+        "policy.fairness_field" => "FAIRBY",
+        "policy.lookahead" => "LOOKAHEAD",
+        "policy.max_wait_ms" => "MAXWAIT",
+        "policy.deadline_field" => "DEADLINE",
+        "retention.max_age_ms" => "MAXAGE",
+        "capacity.max_length" => "MAXLEN",
+        "capacity.max_bytes" => "MAXBYTES",
+        "capacity.max_unfinished" => "MAXUNFINISHED",
+        "settlements.delay_ms" | "delay_ms" => "DELAY",
+        _ if field.starts_with("policy.filter") => "FILTER",
+        _ => return None,
+    })
+}
+
 /// Takes options up to the first other word. Also returns which were named.
 pub(super) fn options(arguments: &mut Arguments<'_>, is_update: bool) -> Parsed<(Policy, Vec<PolicyOption>)> {
     let mut policy = Policy::default();
@@ -77,7 +124,11 @@ fn parse_option(policy: &mut Policy, option: PolicyOption, word: &str, arguments
     match option {
         PolicyOption::Lease => policy.lease_ms = Some(positive(arguments, word)?),
         PolicyOption::Backoff => {
-            policy.backoff = Some(Backoff { min_ms: positive(arguments, word)?, max_ms: positive(arguments, word)? });
+            let mut pause = || {
+                let ms = arguments.integer().ok().and_then(|ms| u64::try_from(ms).ok());
+                ms.ok_or_else(|| ErrorReply::err("BACKOFF needs two positive integers, or 0 0 for no pause"))
+            };
+            policy.backoff = Some(Backoff { min_ms: pause()?, max_ms: pause()? });
         }
         PolicyOption::MaxDeliveries => policy.max_deliveries = Some(positive(arguments, word)?),
         PolicyOption::DeadLetterStream => policy.dead_letter_stream = Some(arguments.stream()?),

@@ -15,6 +15,7 @@ use super::turns::Turns;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::limits::NEW_VALUES_MAX;
+use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::types::entry_id::EntryId;
 
 /// The approximate size of the stored [`Flow`], and of the record of a partition's deferred entries in it.
@@ -183,8 +184,8 @@ impl Limits {
 
     /// See [`Policy::expiry_reason`].
     #[inline]
-    pub(crate) fn expiry_reason(&self, id: EntryId, packed: &[u8], unix_ms: u64) -> Option<&'static str> {
-        self.policy().filter(|policy| policy.has_expiry())?.expiry_reason(id, packed, unix_ms)
+    pub(crate) fn expiry_reason(&self, id: EntryId, packed: &[u8], clock: DeadlineClock) -> Option<&'static str> {
+        self.policy().filter(|policy| policy.has_expiry())?.expiry_reason(id, packed, clock)
     }
 
     /// Gives the first entry of a value an extra turn.

@@ -12,6 +12,11 @@ use crate::stream::group::pending::Pending;
 use crate::types::entry_id::EntryId;
 
 impl Group {
+    /// Returns true if a claim with JUSTID is a delivery. Otherwise workers that claim in this way could crash on an entry forever.
+    pub(crate) fn is_delivery_without_fields(&self, id: EntryId, consumer: u64) -> bool {
+        self.policy().is_some() && self.pending.get(id).is_none_or(|pending| pending.consumer != Some(consumer))
+    }
+
     /// Decides whether a consumer may claim an entry. `counts`: the claim is a delivery.
     pub(crate) fn admit_claim(&mut self, id: EntryId, consumer: u64, counts: bool, now_ms: u64) -> bool {
         if self.policy().is_none() && !self.limits.is_paused() {
@@ -124,7 +129,7 @@ impl Group {
         self.is_suspect(id) || self.is_last_delivery_next(id)
     }
 
-    fn is_last_delivery_next(&self, id: EntryId) -> bool {
+    pub(crate) fn is_last_delivery_next(&self, id: EntryId) -> bool {
         let (Some(policy), Some(pending)) = (self.policy(), self.pending.get(id)) else { return false };
         policy.is_exhausted(pending.delivery_count.saturating_add(1))
     }

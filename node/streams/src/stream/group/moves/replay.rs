@@ -1,9 +1,12 @@
-//! Lets a group that is moved back deliver each ordering key in order again, and without omissions.
+//! Lets a group with a policy that is moved back deliver each entry once more, and each ordering key in order.
 //!
 //! Suppose that the entries 1 and 2 of a key are finished, 3 is pending, and the group is moved to 0.
 //!
 //! - If 3 waits for a retry, it becomes unread, because it must not precede 1.
 //! - If 3 is in flight, it holds its key until the delivery ends, and then becomes unread. Its [`Replay`] notes that.
+//! - Without an ordering key, 3 becomes unread at once.
+//!
+//! In each case, the result of a delivery from before the move is refused. A view that is rebuilt would otherwise count 3 twice.
 
 use crate::encoding::block::BlockError;
 use crate::stream::entries::Cursor;
@@ -17,21 +20,21 @@ impl Group {
         self.pending.get(id).is_some() && !self.queue.replays(id)
     }
 
-    /// The pending entries that a move to this position may have to replay.
-    pub(crate) fn ordered_after(&self, position: EntryId) -> impl Iterator<Item = EntryId> {
-        let is_ordered = self.policy().is_some_and(|policy| policy.ordering_key.is_some());
-        let first = if is_ordered { position.next() } else { None };
+    /// The pending entries that a move to this position may have to replay. `is_for_all`: also those without an ordering key.
+    pub(crate) fn replayed_after(&self, position: EntryId, is_for_all: bool) -> impl Iterator<Item = EntryId> {
+        let replays = self.policy().is_some_and(|policy| is_for_all || policy.ordering_key.is_some());
+        let first = if replays { position.next() } else { None };
         first.into_iter().flat_map(|first| self.pending.iter_from(first)).map(|pending| pending.id)
     }
 
     /// Must follow a move of the position, for which the group has forgotten its unread entries.
-    pub(crate) fn replay_pending(&mut self, cursor: &mut Cursor<'_>) -> Result<(), BlockError> {
+    pub(crate) fn replay_pending(&mut self, is_for_all: bool, cursor: &mut Cursor<'_>) -> Result<(), BlockError> {
         self.queue.set_replays(None);
         // The newest first, so that no key is passed on to an entry that is removed next.
-        for id in self.ordered_after(self.position.last_id()).collect::<Vec<_>>().into_iter().rev() {
-            let Some(note) = self.queue.note(id) else { continue };
+        for id in self.replayed_after(self.position.last_id(), is_for_all).collect::<Vec<_>>().into_iter().rev() {
+            let has_key = self.queue.note(id).is_some_and(|note| note.key.is_some());
             // An entry that exists only as a copy cannot be read again.
-            if note.key.is_some() && (note.copy.is_none() || cursor.contains(id)?) {
+            if (is_for_all || has_key) && (self.queue.copy_of(id).is_none() || cursor.contains(id)?) {
                 self.replay(id);
             }
         }

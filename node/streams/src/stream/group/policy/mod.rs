@@ -1,6 +1,6 @@
 //! The policy of a consumer group: how the server retries, limits and orders its deliveries.
 
-mod expiry;
+pub(crate) mod expiry;
 pub(crate) mod filter;
 pub(crate) mod rate;
 
@@ -11,7 +11,7 @@ use self::filter::FieldCondition;
 use self::rate::RateLimit;
 use super::turns::Place;
 use crate::limits::{DELIVERY_COUNT_MAX, LOOKAHEAD_MAX, NAME_BYTES_MAX, POLICY_MS_MAX, RATE_ENTRIES_MAX};
-use crate::types::entry::Fields;
+use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -25,7 +25,7 @@ pub struct Policy {
     /// A delivery fails if it is not acknowledged within this time: 1 to [`POLICY_MS_MAX`] milliseconds.
     #[n(0)]
     pub lease_ms: Option<u64>,
-    /// The pause between a failed delivery and the next one.
+    /// The pause between a failed delivery and the next one. A group gets [`Backoff::DEFAULT`] instead of `None`.
     #[n(1)]
     pub backoff: Option<Backoff>,
     /// An entry becomes a dead letter when this many deliveries have failed. It requires `dead_letter_stream`.
@@ -44,7 +44,7 @@ pub struct Policy {
     /// The maximum number of entries that one consumer has.
     #[n(6)]
     pub max_in_flight_per_consumer: Option<u64>,
-    /// Shortens each backoff by up to this many percent, 1 to 100. It requires `backoff`.
+    /// Shortens each backoff by up to this many percent, 1 to 100.
     #[n(7)]
     pub jitter_percent: Option<u64>,
     #[n(8)]
@@ -154,6 +154,13 @@ pub struct Backoff {
     pub max_ms: u64,
 }
 
+impl Backoff {
+    /// For a policy that names none. Without a pause, a short outage would use up all deliveries of every entry.
+    pub const DEFAULT: Backoff = Backoff { min_ms: 1_000, max_ms: 60_000 };
+    /// A failed entry is ready again at once.
+    pub const NO_PAUSE: Backoff = Backoff { min_ms: 0, max_ms: 0 };
+}
+
 /// What has happened in a group since it got a policy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyCounters {
@@ -177,13 +184,42 @@ pub struct PolicyCounters {
 }
 
 impl Policy {
-    /// What to tell the user of a policy that [lacks a backoff](Self::lacks_backoff).
-    pub const BACKOFF_WARNING: &str = "the policy limits the deliveries but has no backoff, so an outage of a few milliseconds can \
-        turn entries into dead letters; set a backoff, such as 1 s to 1 min";
+    /// The policy as a group has it.
+    pub(crate) fn with_default_backoff(self) -> Policy {
+        Policy { backoff: self.backoff.or(Some(Backoff::DEFAULT)), ..self }
+    }
 
-    /// Returns true if an entry can use up all its retries at once.
-    pub fn lacks_backoff(&self) -> bool {
-        self.backoff.is_none() && self.max_deliveries.is_some_and(|deliveries| 1 < deliveries)
+    /// Returns true if a node of the previous version would refuse it as a whole policy.
+    pub(crate) fn needs_newest_level(&self) -> bool {
+        self.backoff.map_or(self.jitter_percent.is_some(), |backoff| backoff == Backoff::NO_PAUSE)
+    }
+
+    /// Takes the options that this policy lacks from another one.
+    pub(crate) fn or(self, other: Policy) -> Policy {
+        Policy {
+            lease_ms: self.lease_ms.or(other.lease_ms),
+            backoff: self.backoff.or(other.backoff),
+            max_deliveries: self.max_deliveries.or(other.max_deliveries),
+            dead_letter_stream: self.dead_letter_stream.or(other.dead_letter_stream),
+            ordering_key: self.ordering_key.or(other.ordering_key),
+            max_in_flight: self.max_in_flight.or(other.max_in_flight),
+            max_in_flight_per_consumer: self.max_in_flight_per_consumer.or(other.max_in_flight_per_consumer),
+            jitter_percent: self.jitter_percent.or(other.jitter_percent),
+            circuit_breaker: self.circuit_breaker.or(other.circuit_breaker),
+            filter: self.filter.or(other.filter),
+            rate_limit: self.rate_limit.or(other.rate_limit),
+            priority_field: self.priority_field.or(other.priority_field),
+            fairness_field: self.fairness_field.or(other.fairness_field),
+            lookahead: self.lookahead.or(other.lookahead),
+            max_in_flight_per_tenant: self.max_in_flight_per_tenant.or(other.max_in_flight_per_tenant),
+            max_wait_ms: self.max_wait_ms.or(other.max_wait_ms),
+            deadline_field: self.deadline_field.or(other.deadline_field),
+        }
+    }
+
+    /// The backoff, unless it has no pause.
+    fn pauses(&self) -> Option<Backoff> {
+        self.backoff.filter(|backoff| *backoff != Backoff::NO_PAUSE)
     }
 
     /// Refuses options that no group of this stream can have.
@@ -192,8 +228,8 @@ impl Policy {
         let rate = self.rate_limit.as_ref();
         let numbers = [
             ("policy.lease_ms", self.lease_ms, POLICY_MS_MAX),
-            ("policy.backoff.min_ms", self.backoff.map(|backoff| backoff.min_ms), POLICY_MS_MAX),
-            ("policy.backoff.max_ms", self.backoff.map(|backoff| backoff.max_ms), POLICY_MS_MAX),
+            ("policy.backoff.min_ms", self.pauses().map(|backoff| backoff.min_ms), POLICY_MS_MAX),
+            ("policy.backoff.max_ms", self.pauses().map(|backoff| backoff.max_ms), POLICY_MS_MAX),
             ("policy.max_deliveries", self.max_deliveries, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight", self.max_in_flight, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight_per_consumer", self.max_in_flight_per_consumer, DELIVERY_COUNT_MAX),
@@ -247,9 +283,6 @@ impl Policy {
         if self.has_expiry() && self.dead_letter_stream.is_none() {
             let option = if self.max_wait_ms.is_some() { "policy.max_wait_ms" } else { "policy.deadline_field" };
             return Err(Refusal::invalid(option, "needs a dead-letter stream, so that no entry is lost"));
-        }
-        if self.jitter_percent.is_some() && self.backoff.is_none() {
-            return Err(Refusal::invalid("policy.jitter_percent", "needs a backoff"));
         }
         let rate_field = self.rate_limit.as_ref().and_then(|rate| rate.field.as_ref());
         if rate_field.zip(self.fairness_field.as_ref()).is_some_and(|(rate, fairness)| rate != fairness) {
@@ -306,6 +339,18 @@ impl Policy {
         self.fairness_field.as_deref().or_else(|| self.rate_limit.as_ref()?.field.as_deref())
     }
 
+    /// The ordering key and the field of the tenants, each with its purpose, if none of these entries has it. The policy then has no
+    /// effect on them, which nothing else would show. Only the entries that pass the filter count.
+    pub fn missing_fields(&self, entries: &[Entry]) -> Vec<(&'static str, &[u8])> {
+        let accepted: Vec<_> = entries.iter().filter(|entry| self.accepts(&entry.fields)).collect();
+        let is_missing = |name: &[u8]| {
+            !accepted.is_empty()
+                && accepted.iter().all(|entry| Fields::find_packed(entry.fields.packed(), name).is_none())
+        };
+        let named = [("ordering key", self.ordering_key.as_deref()), ("tenant field", self.turn_field())];
+        named.into_iter().filter_map(|(purpose, name)| Some((purpose, name.filter(|name| is_missing(name))?))).collect()
+    }
+
     /// Returns true if entries are not delivered in the order of their ids.
     pub(crate) fn looks_ahead(&self) -> bool {
         self.priority_field.is_some() || self.turn_field().is_some()
@@ -339,7 +384,7 @@ impl Policy {
 
     /// The pause after the delivery with this count has failed, in milliseconds.
     pub(crate) fn backoff_ms(&self, delivery_count: u64) -> Option<u64> {
-        let Backoff { min_ms, max_ms } = self.backoff?;
+        let Backoff { min_ms, max_ms } = self.pauses()?;
         let doublings = if crate::mutant!(BackoffDoesNotGrow) { 0 } else { delivery_count.saturating_sub(1) };
         Some(min_ms.saturating_mul(1 << doublings.min(63)).min(max_ms))
     }

@@ -1,0 +1,110 @@
+//! Warns of a group that holds its stream far beyond the retention, and of a policy whose fields the entries lack.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_node_access::Caller;
+use millstream_proto::v1::Finding;
+use millstream_streams::redis::table;
+use millstream_streams::{DoubtfulGroups, GroupReport, Policy, State, StreamName};
+use tokio::time::{Instant, timeout_at};
+
+use super::explanation::{Explanation, quoted};
+use super::filter::SAMPLE_ENTRIES_MAX;
+use super::report_cache::kept_for;
+use super::words::counted;
+use crate::Admin;
+
+/// The groups of each kind that health examines, and the warnings that it shows.
+const EXAMINED_MAX: usize = 1_000;
+const SHOWN_MAX: usize = 10;
+/// The newest entries of a stream that health reads. That takes about as long as to examine ten times as many groups.
+const HEALTH_ENTRIES: u64 = 100;
+/// Health must answer even if the disk does not.
+const READING_TIME: Duration = Duration::from_millis(300);
+
+const FREE_RETENTION: &str = "Start its workers, or delete the group if it is abandoned. To give up such entries, set the retention with \
+                              --references keep.";
+const CHECK_FIELD: &str = "Correct the name in the policy, or add the field to the entries.";
+
+type Warnings = Arc<Vec<(StreamName, String)>>;
+
+/// The warnings about all streams, and until when they are kept.
+pub(crate) type KeptWarnings = parking_lot::Mutex<Option<(Instant, Warnings)>>;
+
+impl Admin {
+    /// The warnings for the health of the cluster, about the streams that the caller may read. They may be some seconds old.
+    pub async fn group_warnings(&self, caller: &Caller) -> Vec<String> {
+        let kept = self.group_warnings.lock().clone().filter(|(until, _)| Instant::now() < *until);
+        let all = match kept {
+            Some((_, warnings)) => warnings,
+            None => self.find_group_warnings().await,
+        };
+        let mut readable = all.iter().filter(|(stream, _)| caller.may_read(stream.as_bytes()));
+        let mut shown: Vec<String> = readable.by_ref().take(SHOWN_MAX).map(|(_, text)| text.clone()).collect();
+        shown.extend(readable.next().map(|_| "further groups have such warnings".to_owned()));
+        shown
+    }
+
+    async fn find_group_warnings(&self) -> Warnings {
+        let (state, now_ms) = (self.replica.with_state(State::clone_keys), self.now_ms());
+        let search = move || Ok(state.doubtful_groups(EXAMINED_MAX, now_ms));
+        // That fails only while the node stops.
+        let DoubtfulGroups { holding, with_fields, mut work } =
+            self.replica.world().blocking(search).await.unwrap_or_default();
+        let mut warnings = Vec::new();
+        for GroupReport { stream, group, lag, pending, .. } in holding {
+            let text = format!(
+                "the group {} holds the stream {} far beyond its retention, with {}; start its workers, or delete the group",
+                quoted(group.as_bytes()),
+                quoted(stream.as_bytes()),
+                counted(lag.saturating_add(pending), "unfinished entry", "unfinished entries")
+            );
+            warnings.push((stream, text));
+        }
+        let deadline = Instant::now() + READING_TIME;
+        for (stream, group, policy) in with_fields {
+            let Ok(entries) = timeout_at(deadline, self.newest_entries(&stream, HEALTH_ENTRIES)).await else { break };
+            work += entries.len() as u64 * 10;
+            for (purpose, field) in policy.missing_fields(&entries) {
+                let (group, name, field) = (quoted(group.as_bytes()), quoted(stream.as_bytes()), quoted(field));
+                let text = format!(
+                    "the group {group} of the stream {name} has the {purpose} {field}, but no recent entry has that field"
+                );
+                warnings.push((stream.clone(), text));
+            }
+            if deadline <= Instant::now() {
+                break;
+            }
+        }
+        let warnings = Arc::new(warnings);
+        *self.group_warnings.lock() = Some((Instant::now() + kept_for(work), warnings.clone()));
+        warnings
+    }
+
+    pub(super) fn explain_held_retention(&self, group: &GroupReport) -> Option<Explanation> {
+        let sentence =
+            "The stream is far beyond its retention, which spares the entries that this group has not finished.";
+        let holds = self.replica.with_state(|state| state.holds_retention(group));
+        holds.then(|| Explanation::new(Finding::HoldsRetention, sentence, FREE_RETENTION))
+    }
+
+    /// It reads entries only if the caller may run XRANGE, and quotes nothing from them.
+    pub(super) async fn explain_missing_fields(
+        &self,
+        caller: &Caller,
+        stream: &StreamName,
+        policy: Option<&Policy>,
+    ) -> Option<Explanation> {
+        let policy = policy.filter(|policy| policy.ordering_key.is_some() || policy.turn_field().is_some())?;
+        caller.check(const { table::named("xrange") }, [stream.as_bytes()].into_iter()).ok()?;
+        let entries = self.newest_entries(stream, SAMPLE_ENTRIES_MAX).await;
+        let mut sentences = policy.missing_fields(&entries).into_iter().map(|(purpose, field)| {
+            format!(
+                "The policy has the {purpose} {}, but no recent entry has that field, so it has no effect.",
+                quoted(field)
+            )
+        });
+        Some(Explanation::new(Finding::FieldMissing, sentences.next()?, CHECK_FIELD).and(sentences))
+    }
+}
