@@ -18,16 +18,16 @@ import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
 import {
-  emitWarnings, fromCapacityInfo, fromPolicyInfo, fromStreamSettings, toCapacity, toChanges, toDefaults, toPattern, toPolicy, toUpdate,
+  fromCapacityInfo, fromPolicyInfo, fromStreamSettings, POLICY_OPTIONS, toCapacity, toChanges, toDefaults, toPattern, toPolicy, toUpdate,
 } from './settings.js';
-import { Producer, type ProducerOptions } from './producer.js';
+import { Producer, type ProducerOptions, type Producers } from './producer.js';
 import { toNamed, toRecurrence } from './schedules.js';
 import { Tracing } from './tracing.js';
 import { Transport } from './transport.js';
 import type {
   AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Defaults, Due, EntryId, Fields, GroupInfo,
-  IdempotencyWindow, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, Recurrence,
-  ScheduleOptions, StreamChanges, StreamInfo, StreamSettings, TailOptions, Threshold, Value, WriteOptions,
+  IdempotencyWindow, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, QueueOptions, RangeOptions,
+  Recurrence, ScheduleOptions, StreamChanges, StreamInfo, StreamSettings, TailOptions, Threshold, Value, WriteOptions,
 } from './types.js';
 import { Worker } from './worker.js';
 
@@ -40,6 +40,7 @@ import { Worker } from './worker.js';
  */
 export class Client {
   readonly #calls: Calls;
+  readonly #producers: Producers = { busy: new Set(), areClosed: false };
 
   /** Without an argument, it uses `optionsFromEnv`. Throws InvalidArgumentError. */
   constructor(options: ClientOptions = optionsFromEnv()) {
@@ -47,10 +48,17 @@ export class Client {
     this.#calls = new Calls(new Transport(settings), settings.timeoutMs, optional(options.tracing, (api) => new Tracing(api)));
   }
 
-  /** Closes the session and the connections, and ends all calls. Stop workers and close producers first. */
+  /**
+   * Stores the entries that producers have queued, and then ends all calls and workers, and closes the connections. Fails with the error
+   * of such an entry, or with OutcomeUnknownError after the `timeoutMs` of its producer. The client is closed in either case.
+   */
   async close(): Promise<void> {
+    this.#producers.areClosed = true;
+    const errors = await Promise.all([...this.#producers.busy].map((producer) => producer.finish()));
     await this.#calls.close();
     this.#calls.transport.close();
+    const error = errors.find(Boolean);
+    if (error) throw error;
   }
 
   /** Appends an entry, and creates a missing stream. Concurrent calls have no order; a producer keeps it, and is faster. */
@@ -92,7 +100,7 @@ export class Client {
 
   /** Returns a producer, which appends to a stream in batches. Keep it for many entries: each producer opens a session. */
   producer(stream: string, options: ProducerOptions = {}): Producer {
-    return new Producer(this.#calls, stream, options);
+    return new Producer(this.#calls, this.#producers, stream, options);
   }
 
   /** Applies a batch, and returns one result for each operation. In a refusal, `metadata.operation` is the index of its cause. */
@@ -109,7 +117,7 @@ export class Client {
 
   /**
    * Yields the entries after the id `after`, and waits for further ones. By default it starts at the end that the stream has when the
-   * iteration begins. Once a node has answered, it reconnects without a time limit.
+   * iteration begins. Once a node has answered, it reconnects without a time limit. Fails with TrimmedError if it has missed entries.
    */
   tail(stream: string, options: TailOptions = {}): AsyncGenerator<Entry, void> {
     return pages.tail(this.#calls, stream, options);
@@ -184,6 +192,18 @@ export class Client {
   }
 
   /**
+   * Makes a stream and a group a queue of jobs for `consume`, and creates them if they are missing. A new group starts at the first entry.
+   * The given options are set, and the others keep their values. A policy that lacks them gets a lease of 30 s, a backoff of 1 s to 1 min,
+   * at most 20 deliveries, and the dead-letter stream `STREAM:dead`.
+   * Returns false if the queue was like this already, so each instance can call this at its start.
+   */
+  async declareQueue(stream: string, group: string, options: QueueOptions = {}): Promise<boolean> {
+    const { deleteFinished = false, key, signal, ...policy } = check.options(options, ...POLICY_OPTIONS, 'deleteFinished', 'key');
+    const request = { ...toGroup(stream, group), policy: toPolicy(policy), deleteFinished: check.boolean('deleteFinished', deleteFinished) };
+    return (await this.#calls.write(DeliveryService.method.declareQueue, request, { key, signal })).changed;
+  }
+
+  /**
    * Creates a group, and a missing stream. The group reads the entries after the id `after`: by default all, and with '$' only new ones.
    * Returns false, and changes nothing, if the group exists.
    */
@@ -210,7 +230,8 @@ export class Client {
   }
 
   /**
-   * Runs a worker: passes the entries of a group to a handler until `options.signal` aborts. The group needs a policy with a lease.
+   * Runs a worker: passes the entries of a group to a handler until `options.signal` aborts. The group needs a policy with a lease,
+   * which `declareQueue` gives it.
    *
    * Fails with UnavailableError if the first connection takes `timeoutMs`; later it reconnects without a limit. Fails with RefusedError
    * if a node refuses it, as after the deletion of the group, and with OutcomeUnknownError if results remain unconfirmed after a stop.
@@ -242,16 +263,16 @@ export class Client {
     return Number((await this.#calls.write(ConsumerGroupService.method.ack, request, options)).acknowledged);
   }
 
-  /** Replaces the whole policy of a group. null removes it. A probable mistake causes a process warning named MillstreamWarning. */
+  /** Replaces the whole policy of a group. null removes it. */
   async setPolicy(stream: string, group: string, policy: Policy | null, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), policy: policy === null ? undefined : toPolicy(policy) };
-    emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
+    await this.#calls.write(DeliveryService.method.setPolicy, request, options);
   }
 
-  /** Sets the given options of a policy, removes those that are null, and keeps the others. It warns as `setPolicy`. */
+  /** Sets the given options of a policy, removes those that are null, and keeps the others. */
   async updatePolicy(stream: string, group: string, changes: PolicyChanges, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), ...toUpdate(changes) };
-    emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
+    await this.#calls.write(DeliveryService.method.setPolicy, request, options);
   }
 
   /** Returns the policy of a group with its counters. */
@@ -290,8 +311,8 @@ export class Client {
   }
 
   /**
-   * Cancels up to 10,000 jobs in all groups, by deleting their entries. The signal of a running handler aborts, and its result is not
-   * stored. Returns the number of those that existed.
+   * Cancels up to 10,000 jobs in all groups, by deleting their entries and dead letters. The signal of a running handler aborts, and its
+   * result is not stored. Returns the number of those that existed.
    */
   async cancel(stream: string, ids: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
     const request = { ...toStream(stream), ids: toIds('ids', ids), references: References.DELETE };
@@ -376,7 +397,10 @@ export class Client {
     return pages.history(this.#calls, stream, key, options);
   }
 
-  /** Deletes all entries with this value in the key field, and returns their number. An error can leave a part of them deleted. */
+  /**
+   * Deletes all entries with this value in the key field, including retries, dead letters and scheduled entries, and returns their number.
+   * An error can leave a part of them deleted.
+   */
   eraseKey(stream: string, key: Value, options: CallOptions = {}): Promise<number> {
     return pages.eraseKey(this.#calls, stream, key, options);
   }

@@ -3,12 +3,15 @@
 import * as grpc from '@grpc/grpc-js';
 import { HANDSHAKE_MS, openChannel, proxyOf } from './channel.js';
 import { Failure } from './failure.js';
+import { mismatch } from './port.js';
 import { abortable, within } from './signals.js';
 import type { Certificates } from './tls.js';
 import { SILENCE_MS, Watch } from './watch.js';
 
 /** How long a call waits for the connection before it tries another node. */
 const WAIT_MS = 2000;
+/** How grpc-js reports a connection that has failed after the host accepted it. */
+const HANDSHAKE_FAILED = /^No connection established(?!.*connect E[A-Z]+)/s;
 const { IDLE, CONNECTING, READY } = grpc.connectivityState;
 
 export class Connection {
@@ -17,6 +20,8 @@ export class Connection {
   #proxy?: string;
   #connecting?: Promise<void>;
   #missingSince?: number;
+  /** Exists from the first failed handshake until one succeeds. */
+  #port?: { mismatch?: string };
 
   constructor(readonly address: string, private readonly tls: Certificates | undefined) {}
 
@@ -28,7 +33,7 @@ export class Connection {
   /** Returns a client whose calls are either sent at once, or fail at once with the reason. Throws Failure or AbortError. */
   async ready(deadline: number, signal: AbortSignal | undefined): Promise<grpc.Client> {
     if (this.#client?.getChannel().getConnectivityState(false) === READY) {
-      this.#missingSince = undefined;
+      this.#missingSince = this.#port = undefined;
       return this.#client;
     }
     if (performance.now() - (this.#missingSince ?? Infinity) > HANDSHAKE_MS) this.close();
@@ -49,12 +54,23 @@ export class Connection {
     // grpc-js loses the error of a proxy.
     const cause = this.#proxy ? 'the proxy cannot be reached, or has refused the connection' : 'the attempt was cancelled';
     details = details.replace(/(?<=Last error: )(undefined|null)/, cause).replace(/\.? Resolution note: $/, '');
+    const problem = !this.#proxy && HANDSHAKE_FAILED.test(details) && this.#mismatch();
+    if (problem) details = `No connection established: ${problem}`;
     return Failure.of(this.name, { ...ended, details });
   }
 
   close(): void {
     this.#client?.close();
     this.#client = this.#missingSince = undefined;
+  }
+
+  /** The port is examined in the background, so that a failover does not wait. A retry then gets the result. */
+  #mismatch(): string | undefined {
+    if (!this.#port) {
+      const port: { mismatch?: string } = (this.#port = {});
+      void mismatch(this.address, this.tls).then((found) => (port.mismatch = found));
+    }
+    return this.#port.mismatch;
   }
 
   #open(): grpc.Client {

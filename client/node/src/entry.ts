@@ -1,7 +1,7 @@
 import { asBuffer, fromBytes, fromId, toBytes } from './convert.js';
 import { DecodeError } from './errors.js';
 import type * as pb from './gen/millstream/v1/common_pb.js';
-import { decode } from './json.js';
+import { decode, ORIGIN } from './json.js';
 import type { EntryId } from './types.js';
 
 /** An entry of a stream. */
@@ -30,14 +30,15 @@ export class Entry {
   }
 
   /**
-   * Returns the object that `jsonFields` or another of our libraries has stored. The fields of other entries count as strings.
+   * Returns the object that `jsonFields` or another of our libraries has stored, without the fields that the server adds.
    * Only `check` verifies the type: pass a function that returns the object or throws, such as `schema.parse` of zod.
-   * Throws DecodeError.
+   *
+   * The fields of Redis clients count as strings. If the `issues` of the error of `check` refuse the type of such a string, and it is the
+   * JSON of an object, an array, a number or a boolean, `check` is called again with that value. Throws DecodeError.
    */
   decode<T = Record<string, unknown>>(check?: (value: unknown) => T): T {
     try {
-      const value = decode(this.#raw);
-      return check ? check(value) : (value as T);
+      return decode(this.#raw, check ?? ((value) => value as T));
     } catch (cause) {
       const error = new DecodeError(`cannot decode entry ${this.id}: ${cause instanceof Error ? cause.message : String(cause)}`);
       throw Object.assign(error, { cause });
@@ -51,9 +52,6 @@ export class Entry {
     return field && asBuffer(field.value);
   }
 }
-
-/** The last fields of a dead letter. */
-const ORIGIN = ['stream', 'id', 'group', 'consumer', 'deliveries', 'reason'].map((name) => `dead-letter-${name}`);
 
 /** `id` is that in the dead-letter stream, and `fields` are those of the original entry. */
 export class DeadLetter extends Entry {

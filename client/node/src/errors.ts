@@ -21,7 +21,7 @@ export class InvalidArgumentError extends RefusedError {}
 export class NotFoundError extends RefusedError {}
 /** `ifLastId` or `ifKeyLastId` does not hold. The present id is in `metadata.last_id` or `metadata.key_last_id`. */
 export class ConflictError extends RefusedError {}
-/** The request key belongs to another request. */
+/** The request key belongs to another request, or a batch was stored before: `metadata.first_id` is the id of its conditional append. */
 export class AlreadyExistsError extends RefusedError {}
 /** The user or password is wrong, or the user lacks a permission. */
 export class AccessDeniedError extends RefusedError {}
@@ -36,7 +36,7 @@ export class ClosedError extends MillstreamError {}
 /** Too many entries of a producer have no result yet. The entry was not queued. */
 export class QueueFullError extends MillstreamError {}
 
-/** An entry does not fit `Entry.decode`. If a handler throws it, its entry becomes a dead letter at once. */
+/** An entry does not fit `Entry.decode`. If a handler throws it, that counts as `Reject`. */
 export class DecodeError extends MillstreamError {}
 
 /** A tail has missed entries, because they were trimmed. No entry after `trimmedId` is missing, so another tail can continue there. */
@@ -68,9 +68,18 @@ const REFUSALS: Partial<Record<Reason, typeof RefusedError>> = {
   PERMISSION_DENIED: AccessDeniedError,
 };
 
-/** Returns the most specific error for a reason. */
+/** The fields of requests whose options have other names. */
+const OPTIONS = new Map([['request.key', 'key'], ['unix_ms', 'at'], ['idempotency.producer_id', 'idempotency.producer']]);
+
+/** Returns the most specific error for a reason. Its message names the option instead of the field of the request. */
 export function refusal(message: string, reason: Reason, metadata: Record<string, string>): RefusedError {
-  return new (REFUSALS[reason] ?? RefusedError)(message, reason, metadata);
+  const { field } = metadata;
+  return new (REFUSALS[reason] ?? RefusedError)(field ? message.replace(field, () => optionOf(field)) : message, reason, metadata);
+}
+
+function optionOf(field: string): string {
+  const path = field.replace(/^(policy|capacity|recurrence|start)\./, '');
+  return OPTIONS.get(field) ?? path.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** Returns the error that a node gives for an invalid field. */

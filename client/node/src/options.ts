@@ -85,11 +85,19 @@ export function toSettings(options: ClientOptions): Settings {
 }
 
 function toAddress(endpoint: string, index: number): string {
-  const match = ADDRESS.exec(check.text('endpoints', endpoint).trim());
+  const text = check.text('endpoints', endpoint).trim();
+  const match = ADDRESS.exec(text);
   const port = Number(match?.[2] ?? DEFAULT_PORT);
   // The text is not repeated, because a URL can contain a password.
-  if (!match || port < 1 || port > 65_535) throw invalid('endpoints', `number ${index + 1} is not host or host:port`);
+  if (!match || port < 1 || port > 65_535) throw invalid('endpoints', `number ${index + 1} ${problemOf(text)}`);
   return `${match[1]}:${port}`;
+}
+
+function problemOf(endpoint: string): string {
+  if (/^(redis|valkey)s?:\/\//i.test(endpoint)) return `is a URL for Redis clients: use host:port with the node's gRPC port, by default ${DEFAULT_PORT}`;
+  if (/^https:\/\//i.test(endpoint)) return 'begins with https://: use host:port, and the option tls or MILLSTREAM_TLS_CA';
+  if (/^http:\/\//i.test(endpoint)) return 'is not http://host or http://host:port: it can have no user and no path';
+  return 'is not host or host:port';
 }
 
 function isLocal(address: string): boolean {

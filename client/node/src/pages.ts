@@ -16,7 +16,8 @@ import { fromSchedule } from './schedules.js';
 import { fromPatternDefaults } from './settings.js';
 import { throwIfAborted } from './signals.js';
 import type {
-  CallOptions, ConsumerInfo, GroupInfo, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, RangeOptions, TailOptions, Value,
+  CallOptions, ConsumerInfo, EntryId, GroupInfo, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, RangeOptions, TailOptions,
+  Value,
 } from './types.js';
 
 const PAGE_ITEMS_MAX = 1000;
@@ -75,18 +76,23 @@ function entries<Item>(
 }
 
 export function tail(calls: Calls, stream: string, options: TailOptions): AsyncGenerator<Entry, void> {
-  const { after, reportTrims = false, signal } = check.options(options, 'after', 'reportTrims');
+  const { after, reportTrims = true, signal } = check.options(options, 'after', 'reportTrims');
   check.boolean('reportTrims', reportTrims);
   check.text('stream', stream);
   const first: ReadPosition['position'] =
     after === undefined ? { case: 'newEntries', value: true } : { case: 'after', value: toId('after', after) };
+  const isFromStart = first.case === 'after' && fromId(first.value) === '0-0';
+  // A tail from the start has not missed what was trimmed before it began.
+  let trimmedBefore: EntryId | undefined;
   return paged<Entry, ReadPosition['position']>(options, first, async (position, count) => {
     // The first request does not wait. It turns "the end" into an id, so that a retry skips no entries.
     const waitMs = position === first ? 0 : TAIL_WAIT_MS;
     const request = { streams: [{ stream, position }], count, wait: waitMs ? durationFromMs(waitMs) : undefined };
     try {
       const page = (await calls.read(StreamService.method.read, request, { signal }, waitMs)).streams[0]!;
-      if (reportTrims && page.trimmedId) throw new TrimmedError(fromId(page.trimmedId));
+      const trimmedId = optional(page.trimmedId, fromId);
+      if (position === first && isFromStart) trimmedBefore = trimmedId;
+      if (reportTrims && trimmedId && trimmedId !== trimmedBefore) throw new TrimmedError(trimmedId);
       return [toEntries(page.entries), { case: 'after', value: page.nextAfter! }];
     } catch (error) {
       if (position === first || !(error instanceof UnavailableError)) throw error;

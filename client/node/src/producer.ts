@@ -7,7 +7,7 @@ import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueF
 import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
-import { abortable, throwIfAborted } from './signals.js';
+import { abortable, throwIfAborted, within } from './signals.js';
 import type { Tracing } from './tracing.js';
 import type { CallOptions, EntryId, Fields, IdempotencyKey } from './types.js';
 
@@ -22,8 +22,15 @@ export interface ProducerOptions {
   maxEntries?: number;
   /** Their maximum size; a single entry can exceed it. Default: 32 MiB. */
   maxBytes?: number;
-  /** The time limit of a batch with all its retries. Default: 60,000. */
+  /** The time limit of a batch with all its retries, and of the wait in `Client.close`. Default: 60,000. */
   timeoutMs?: number;
+}
+
+/** @internal The producers of one client. */
+export interface Producers {
+  /** Those with queued entries. The client holds no others, so a program need not close them. */
+  readonly busy: Set<Producer>;
+  areClosed: boolean;
 }
 
 interface Prepared {
@@ -40,10 +47,11 @@ interface Queued extends Prepared {
  * Appends entries to one stream in the order of the calls, each at most once, also across a failover. One batch is in progress at a
  * time, and the entries that arrive meanwhile form the next one. A failed entry does not stop later ones.
  *
- * While the stream is full, the entries wait without a time limit. Closing the client ends that wait.
+ * While the stream is full, the entries wait without a time limit. Closing the client limits that wait to `timeoutMs`.
  */
 export class Producer {
   readonly #calls: Calls;
+  readonly #producers: Producers;
   readonly #tracing?: Tracing;
   readonly #stream: string;
   /** The size of an operation without its fields. */
@@ -59,9 +67,12 @@ export class Producer {
   /** The batches that have met a full stream since an entry last had room. */
   #refusals = 0;
   #closed = false;
+  /** The first error of an entry since the client began to close. */
+  #closingError?: Error;
 
   /** @internal */
-  constructor({ transport, tracing }: Calls, stream: string, options: ProducerOptions) {
+  constructor({ transport, tracing }: Calls, producers: Producers, stream: string, options: ProducerOptions) {
+    this.#producers = producers;
     this.#tracing = tracing;
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
@@ -104,6 +115,15 @@ export class Producer {
     await this.#calls.close();
   }
 
+  /** @internal Closes the producer within its time limit. Returns an error unless all queued entries were stored. */
+  async finish(): Promise<Error | undefined> {
+    const { timeoutMs } = this.#calls;
+    await within(timeoutMs, this.close());
+    if (this.#queue.length === 0) return this.#closingError;
+    const cause = this.#refusals > 0 ? 'the stream is full' : 'no node has confirmed them';
+    return new OutcomeUnknownError(`${this.#queue.length} entries for ${this.#stream} were still queued after ${timeoutMs} ms: ${cause}`);
+  }
+
   async #appendAll(entries: Iterable<Fields> | AsyncIterable<Fields>, signal: AbortSignal | undefined): Promise<number> {
     const errors: unknown[] = [];
     let queued = 0;
@@ -138,10 +158,12 @@ export class Producer {
   }
 
   #enqueue({ operation, bytes }: Prepared): Promise<EntryId> {
+    if (this.#producers.areClosed) throw new ClosedError('the client is closed');
     if (this.#closed) throw new ClosedError('the producer is closed');
     return new Promise((resolve, reject) => {
       this.#queue.push({ operation, bytes, resolve, reject });
       this.#bytes += bytes;
+      this.#producers.busy.add(this);
       this.#sending ??= this.#sendNextBatch();
     });
   }
@@ -162,6 +184,7 @@ export class Producer {
       const outcome = outcomes[index];
       if (typeof outcome === 'string') entry.resolve(outcome);
       else entry.reject(outcome);
+      if (typeof outcome !== 'string' && this.#producers.areClosed) this.#closingError ??= outcome;
     }
     if (outcomes.length > 0) this.#refusals = 0;
     const isFull = outcomes.length < batch.length;
@@ -169,6 +192,7 @@ export class Producer {
     this.#batchEntries = isFull ? Math.max(1, outcomes.length) : Math.min(2 * this.#batchEntries, BATCH_ENTRIES_MAX);
     if (isFull) await this.#calls.transport.pause(fullPauseMs(this.#refusals++), undefined);
     this.#sending = this.#queue.length > 0 ? this.#sendNextBatch() : undefined;
+    if (!this.#sending) this.#producers.busy.delete(this);
   }
 
   /** Returns one outcome for each operation before the first one for which the stream has no room. */

@@ -19,6 +19,8 @@ type Properties = Record<string, unknown>;
 /** The names by their numbers, without the unspecified value. */
 const REFERENCES = new Map(common.ReferencesSchema.values.slice(1).map(({ number, localName }) => [number, localName.toLowerCase()]));
 
+export const POLICY_OPTIONS = names(pb.PolicySchema.fields) as (keyof Policy)[];
+
 /** Returns the settings in a request of ConfigureStream. */
 export function toChanges(changes: StreamChanges): Properties {
   const others = ['stream', 'createStream', 'request'];
@@ -43,21 +45,13 @@ export function toPolicy(policy: Policy): pb.Policy {
 }
 
 export function toUpdate(changes: PolicyChanges): { policy: pb.Policy; update: pb.PolicyOption[] } {
-  check.object('changes', changes, names(pb.PolicySchema.fields));
+  check.object('changes', changes, POLICY_OPTIONS);
   const changed = pb.PolicySchema.fields.filter((field) => changes[field.localName as keyof Policy] !== undefined);
   // An option has the number of its field.
   const update = changed.map((field) => field.number);
   // With an empty list, the server would replace the whole policy.
   if (update.length === 0) throw invalid('changes', 'at least one option is needed');
   return { policy: toPolicy(present(changes) as Policy), update };
-}
-
-export function emitWarnings(
-  { stream, group }: { stream: string; group: string }, { warnings }: pb.SetPolicyResponse,
-): void {
-  for (const warning of warnings) {
-    process.emitWarning(`the policy of the group ${group} of ${stream}: ${warning}`, 'MillstreamWarning');
-  }
 }
 
 function names(fields: DescField[]): string[] {
@@ -142,7 +136,7 @@ export function fromPolicyInfo(info: pb.GetPolicyResponse): PolicyInfo {
   return { policy: undefined, ...properties } as PolicyInfo;
 }
 
-/** Leaves out absent fields and empty lists. */
+/** Leaves out absent fields, empty lists and unspecified references, so that the result can be sent back unchanged. */
 function fromMessage(schema: DescMessage, message: Properties): object {
   const object: Properties = {};
   for (const field of schema.fields) {
@@ -150,7 +144,8 @@ function fromMessage(schema: DescMessage, message: Properties): object {
     if (Array.isArray(value)) {
       if (value.length > 0) object[field.localName] = value.map((element) => fromValue(field, element));
     } else if (value !== undefined) {
-      object[field.localName] = fromValue(field, value);
+      const converted = fromValue(field, value);
+      if (converted !== undefined) object[field.localName] = converted;
     }
   }
   return object;
@@ -159,7 +154,7 @@ function fromMessage(schema: DescMessage, message: Properties): object {
 function fromValue(field: DescField, value: unknown): unknown {
   if (field.message === pb.FieldConditionSchema) return fromCondition(value as pb.FieldCondition);
   if (field.message === common.EntryIdSchema) return fromId(value as common.EntryId);
-  if (field.enum === common.ReferencesSchema) return REFERENCES.get(value as number) ?? 'keep';
+  if (field.enum === common.ReferencesSchema) return REFERENCES.get(value as number);
   if (field.message) return fromMessage(field.message, value as Properties);
   if (field.scalar === ScalarType.BYTES) return fromBytes(value as Uint8Array);
   return typeof value === 'bigint' ? Number(value) : value;

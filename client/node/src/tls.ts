@@ -3,7 +3,7 @@
 import { createSecureContext, type SecureContext } from 'node:tls';
 import * as check from './check.js';
 import { invalid } from './errors.js';
-import { readText } from './files.js';
+import { readText, toText } from './files.js';
 import type { TlsOptions } from './options.js';
 
 const PARTS = ['ca', 'cert', 'key'] as const;
@@ -54,7 +54,8 @@ function read(options: TlsOptions, fieldOf = (part: string): string => `tls.${pa
     if (path !== undefined) check.text(fieldOf(part), path);
     try {
       // Tools write comments in any encoding between the blocks.
-      contents[part] = path === undefined ? options[part] : readText(path, { fatal: false });
+      const content = path === undefined ? options[part] : readText(path, { fatal: false });
+      contents[part] = Buffer.isBuffer(content) ? toText(content, { fatal: false }) : content;
     } catch (error) {
       throw invalid(fieldOf(part), (error as Error).message);
     }

@@ -46,7 +46,7 @@ export interface IdempotencyKey {
 export interface IdempotencyWindow {
   /** From 1 s to 24 hours, rounded up to seconds. A new stream has 100 s. */
   durationMs: number;
-  /** For each producer: 1 to 10,000. A new stream has 100. */
+  /** For each producer: 1 to 10,000. A new stream has 10,000. */
   maxKeys: number;
 }
 
@@ -117,9 +117,9 @@ export interface NamedSchedule {
 }
 
 export type TailOptions = CallOptions & {
-  /** Default: the end that the stream has when the iteration begins. */
+  /** '0-0' starts with the oldest entry that exists. Default: the end that the stream has when the iteration begins. */
   after?: EntryId;
-  /** Fails with TrimmedError instead of skipping entries that were trimmed before they were read. */
+  /** false skips entries that were trimmed before they were read. Default: true, so the tail fails with TrimmedError. */
   reportTrims?: boolean;
 };
 
@@ -175,6 +175,12 @@ export interface PendingEntry {
 
 /** One test of the first field with the name `field`. In results, values are strings, or buffers if not UTF-8. */
 export type Condition = { field: string } & ({ equals: Value } | { oneOf: readonly Value[] } | { prefix: Value } | { exists: true });
+
+/** The options of `declareQueue`. */
+export interface QueueOptions extends Policy, WriteOptions {
+  /** Replaces the stream's retention with one that deletes an entry when all groups have finished it. Default: the retention stays. */
+  deleteFinished?: boolean;
+}
 
 /** Options to set. null removes an option. */
 export type PolicyChanges = { [Name in keyof Policy]?: Policy[Name] | null };

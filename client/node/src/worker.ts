@@ -10,7 +10,8 @@ import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { optional, toGroup } from './convert.js';
 import {
-  AccessDeniedError, ConflictError, DecodeError, invalid, MillstreamError, OutcomeUnknownError, StreamFullError, UnavailableError,
+  AccessDeniedError, AlreadyExistsError, ConflictError, DecodeError, invalid, InvalidArgumentError, MillstreamError, NotFoundError,
+  OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
 import { fullPauseMs } from './failure.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
@@ -28,6 +29,7 @@ const STALL_MS = 2000;
 /** How a cluster that is not fully upgraded refuses a new operation in a batch. Every other entry would fail in the same way. */
 const OLDER_NODE = /runs a version without|one of its choices must be set/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
+const DELIVERY_GONE = 'the lease is lost, or the group was moved back; the entry may be processed again';
 
 export class Worker {
   readonly #start: ConsumeStart;
@@ -54,7 +56,8 @@ export class Worker {
 
   constructor(private readonly calls: Calls, stream: string, group: string, private readonly handler: Handler, options: ConsumeOptions) {
     check.options(options, 'concurrency', 'graceMs', 'handlerTimeoutMs', 'name', 'maxEntries', 'maxBytes', 'onError');
-    const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName(), onError = print } = options;
+    const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName() } = options;
+    const { onError = (error, delivery) => print(this.#start, error, delivery) } = options;
     // The body of a generator would never run, and all entries would be acknowledged.
     if (typeof handler !== 'function' || isGeneratorFunction(handler)) throw invalid('handler', 'must be a plain or an async function');
     if (typeof onError !== 'function') throw invalid('onError', 'must be a function');
@@ -98,7 +101,7 @@ export class Worker {
     let failure: Error | undefined;
     const unsubscribe = onAbort(signal, () => this.#stop());
     const connection = subscription.run(this.calls.timeoutMs, this.#ended.signal).catch((error: Error) => {
-      failure = error;
+      failure = withAdvice(this.#start, error);
       this.#stop();
     });
     try {
@@ -302,8 +305,12 @@ export class Worker {
           await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
         } else if (error instanceof ConflictError && 'id' in error.metadata) {
           // Only the settlement names an entry. Any other condition is the handler's, which then decides again.
-          this.#subscription.forget(entry);
-          void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
+          // After a move of the group, the entry holds its ordering key until the release.
+          this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+          void this.#report(new MillstreamError(DELIVERY_GONE, error.reason, error.metadata), delivery);
+        } else if (error instanceof AlreadyExistsError && 'first_id' in error.metadata) {
+          // The work of this batch was stored before.
+          this.#subscription.settle(entry, { action: SettleAction.ACK });
         } else if (error instanceof AccessDeniedError || (error instanceof MillstreamError && OLDER_NODE.test(error.message))) {
           this.#stopWith(error, entry);
         } else {
@@ -329,7 +336,7 @@ export class Worker {
     try {
       await this.#onError(error, delivery);
     } catch (thrown) {
-      print(thrown, delivery);
+      print(this.#start, thrown, delivery);
     }
   }
 }
@@ -354,10 +361,22 @@ function defaultName(): string {
   return `${hostname()}-${process.pid}-${randomBytes(3).toString('hex')}`;
 }
 
-function print(error: unknown, delivery?: Delivery): void {
+/** Recommends the declaration if the group is missing or has no lease. */
+function withAdvice({ stream, group }: ConsumeStart, error: Error): Error {
+  const advice = `declare it with client.declareQueue(${JSON.stringify(stream)}, ${JSON.stringify(group)})`;
+  if (error instanceof NotFoundError) return new NotFoundError(`${error.message}; ${advice}`, error.reason, error.metadata);
+  if (error instanceof InvalidArgumentError && error.metadata.problem?.startsWith('needs a policy with a lease')) {
+    return new InvalidArgumentError(`the group needs a policy with a lease; ${advice}`, error.reason, error.metadata);
+  }
+  return error;
+}
+
+function print({ stream, group }: ConsumeStart, error: unknown, delivery?: Delivery): void {
   // A reconnect and a full stream are routine, and their stack traces show only the library.
   if (error instanceof StreamFullError || (!delivery && error instanceof UnavailableError)) error = error.message;
-  console.error(delivery ? `millstream: delivery ${delivery.deliveryCount} of entry ${delivery.id}:` : 'millstream: reconnecting:', error);
+  const event = delivery ? `delivery ${delivery.deliveryCount} of entry ${delivery.id}` : 'reconnecting';
+  // A name can contain a percent sign, so it must not be part of the format.
+  console.error('millstream: stream %s, group %s: %s:', stream, group, event, error);
 }
 
 function reasonOf(error: unknown): string {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, InvalidArgumentError, NotFoundError, QueueFullError, StreamFullError } from 'millstream-client';
+import { ClosedError, InvalidArgumentError, MillstreamError, NotFoundError, QueueFullError, StreamFullError } from 'millstream-client';
 import { all, gate, numbered, scenario, until, upTo } from './support.mjs';
 
 scenario('a capacity is set and removed', async ({ client, stream, other, fill }) => {
@@ -49,13 +49,19 @@ scenario('a producer outlasts its time limit and keeps the order', async ({ clie
   assert.deepEqual(await Promise.all(ids), (await all(client.range(stream))).map(({ id }) => id));
 });
 
-scenario('closing the client ends the wait of a producer', async ({ client, stream }) => {
+scenario('closing the client waits for room until the time limit of a producer', async ({ connect, client, stream, fill, numbers }) => {
+  await fill(1);
   await client.setCapacity(stream, { maxLength: 1 });
-  const producer = client.producer(stream);
-  const ids = numbered(3).map((fields) => producer.append(fields).catch((error) => error));
-  await ids[0];
-  await client.close();
-  assert.ok((await ids[2]) instanceof ClosedError);
+  const [hasty, patient] = [connect(), connect()];
+  const failed = assert.rejects(hasty.producer(stream, { timeoutMs: 3000 }).append({ n: 9 }), MillstreamError);
+  const stored = patient.producer(stream).append({ n: 1 });
+  const closed = patient.close();
+  await assert.rejects(hasty.close(), { name: 'OutcomeUnknownError', message: /still queued after 3000 ms: the stream is full/ });
+  await failed;
+  await assert.rejects(hasty.info(stream), ClosedError);
+  await client.setCapacity(stream, { maxLength: 2 });
+  await closed;
+  assert.deepEqual([await numbers(), await stored], [[0, 1], (await client.info(stream)).lastId]);
 });
 
 scenario('entries beyond the limit of a tenant wait', async ({ client, stream, policy, consume, counters, group, finished }) => {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { Batch, ClosedError, ConflictError, NotFoundError } from 'millstream-client';
 import { all, cli, numbered, scenario, until, upTo } from './support.mjs';
+
+const BACKOFF = { minMs: 1000, maxMs: 60_000 };
 
 scenario('text, numbers and bytes are stored unchanged', async ({ client, stream }) => {
   const bytes = Uint8Array.of(9, 0, 255, 9).subarray(1, 3);
@@ -53,6 +54,19 @@ scenario('tail starts at the end, and ends with an abort or a close', async ({ c
   await assert.rejects(closing.append(stream, { n: 1 }), ClosedError);
 });
 
+scenario('a tail reports the entries that it has missed, unless it skips them', async ({ client, stream, fill }) => {
+  await fill(4);
+  const ids = (await all(client.range(stream))).map(({ id }) => id);
+  await client.trim(stream, { maxLength: 1 });
+  await assert.rejects(client.tail(stream, { after: ids[0] }).next(), { name: 'TrimmedError', trimmedId: ids[2] });
+  const [skipping, fromStart] = [client.tail(stream, { after: ids[0], reportTrims: false }), client.tail(stream, { after: '0-0' })];
+  for (const tail of [skipping, fromStart]) assert.equal((await tail.next()).value.id, ids[3]);
+  const trimmedId = await client.append(stream, { n: 4 });
+  const last = await client.append(stream, { n: 5 }, { maxLength: 1 });
+  assert.equal((await skipping.next()).value.id, last);
+  await assert.rejects(fromStart.next(), { name: 'TrimmedError', trimmedId });
+});
+
 scenario('an aborted signal prevents a write, and ends an iteration within a page', async ({ client, stream, fill, numbers }) => {
   await fill(2);
   const controller = new AbortController();
@@ -95,9 +109,15 @@ scenario('the window of a stream limits its idempotency keys', async ({ client, 
   assert.deepEqual(await numbers(other), [0, 1, 2, 0]);
 });
 
-scenario('a policy with a limit of deliveries and no backoff causes a warning', async ({ policy, dead }) => {
-  const [[warning]] = await Promise.all([once(process, 'warning'), policy({ maxDeliveries: 5, deadLetterStream: dead })]);
-  assert.match(String(warning), /^MillstreamWarning: .*backoff/);
+scenario('a queue is declared with safe values, and options change single ones', async ({ client, other }) => {
+  const settings = async () => [(await client.getPolicy(other, 'g')).policy, (await client.getStreamSettings(other)).retention];
+  const policy = { leaseMs: 30_000, backoff: BACKOFF, maxDeliveries: 20, deadLetterStream: `${other}:dead` };
+  assert.deepEqual([await client.declareQueue(other, 'g'), await client.declareQueue(other, 'g')], [true, false]);
+  assert.deepEqual(await settings(), [policy, {}]);
+  const changes = { leaseMs: 60_000, backoff: { minMs: 0, maxMs: 0 } };
+  assert.equal(await client.declareQueue(other, 'g', { ...changes, deleteFinished: true }), true);
+  assert.equal(await client.declareQueue(other, 'g'), false);
+  assert.deepEqual(await settings(), [{ ...policy, ...changes }, { maxLength: 0, references: 'acked' }]);
 });
 
 scenario('one of several appends with the same ifLastId wins', async ({ client, other }) => {
@@ -156,11 +176,11 @@ scenario('each option of a policy is stored, and can be removed alone', async ({
   await client.setPolicy(stream, 'g', policy);
   await client.updatePolicy(stream, 'g', { leaseMs: 1000 });
   for (const name of Object.keys(policy)) {
-    assert.deepEqual((await counters()).policy, { leaseMs: 1000, ...policy });
+    assert.deepEqual((await counters()).policy, { leaseMs: 1000, backoff: BACKOFF, ...policy });
     await client.updatePolicy(stream, 'g', { [name]: null });
     delete policy[name];
   }
-  assert.deepEqual((await counters()).policy, { leaseMs: 1000 });
+  assert.deepEqual((await counters()).policy, { leaseMs: 1000, backoff: BACKOFF });
   await client.setPolicy(stream, 'g', null);
   assert.equal((await counters()).policy, undefined);
 });

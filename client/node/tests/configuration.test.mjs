@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { AlreadyExistsError, InvalidArgumentError, NotFoundError } from 'millstream-client';
-import { all, scenario, until, upTo } from './support.mjs';
+import { all, numbered, scenario, until, upTo } from './support.mjs';
 
 scenario('a change keeps the other settings', async ({ client, stream }) => {
   const initial = await client.getStreamSettings(stream);
-  assert.deepEqual([initial.idempotencyDurationS, initial.idempotencyKeysMax, initial.retention], [100, 100, { references: 'keep' }]);
+  assert.deepEqual([initial.idempotencyDurationS, initial.idempotencyKeysMax, initial.retention], [100, 10_000, {}]);
   const retention = { maxLength: 5, minId: '7-1', maxAgeMs: 1500, maxBytes: 1000, references: 'acked' };
   await client.configureStream(stream, { retention, idempotencyKeysMax: 7 });
   const changed = await client.configureStream(stream, { idempotencyDurationS: 60 });
@@ -16,11 +16,21 @@ scenario('a change keeps the other settings', async ({ client, stream }) => {
   assert.deepEqual(await client.getStreamSettings(stream), { ...changed, retention: initial.retention });
 });
 
-scenario('a retention deletes entries', async ({ client, stream, fill, numbers }) => {
+scenario('a retention spares what a group needs, also after it is read and written back', async ({ client, stream, other, fill, numbers }) => {
   await fill(5);
   await client.configureStream(stream, { retention: { maxLength: 2 } });
-  await until(async () => (await client.info(stream)).length === 2);
-  assert.deepEqual(await numbers(), [3, 4]);
+  const { retention } = await client.getStreamSettings(stream);
+  assert.deepEqual(retention, { maxLength: 2 });
+  await client.configureStream(stream, { retention });
+  await client.producer(other).appendAll(numbered(5));
+  await client.configureStream(other, { retention });
+  await until(async () => (await client.info(other)).length === 2);
+  assert.deepEqual([await numbers(), await numbers(other)], [upTo(5), [3, 4]]);
+});
+
+scenario('a change of a retention keeps its references', async ({ client, stream }) => {
+  await client.configureStream(stream, { retention: { maxLength: 2, references: 'keep' } });
+  assert.deepEqual((await client.configureStream(stream, { retention: { maxLength: 3 } })).retention, { maxLength: 3, references: 'keep' });
 });
 
 scenario('a missing stream is created only on request', async ({ client, other }) => {
@@ -45,7 +55,7 @@ scenario('invalid changes are refused', async ({ client, stream, other }) => {
     [{}, /at least one/],
     [{ stream: other, idempotencyKeysMax: 7 }, /changes\.stream: is unknown/],
     [{ idempotencyDurationS: 1.5 }, /idempotencyDurationS: must be an integer/],
-    [{ idempotencyKeysMax: 10_001 }, /idempotency_keys_max/],
+    [{ idempotencyKeysMax: 10_001 }, /^idempotencyKeysMax/],
     [{ retention: { minId: '7' } }, /retention\.minId: must be an id/],
     [{ retention: { references: 'ACKED' } }, /retention\.references: must be one of keep, delete, acked/],
     [{ idempotencyKeysMax: 7 }, /createStream: must be true or false/, { createStream: 'no' }],

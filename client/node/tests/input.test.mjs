@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { Batch, Client, InvalidArgumentError, Retry } from 'millstream-client';
-import { all, scenario } from './support.mjs';
+import { all, ENDPOINTS, scenario } from './support.mjs';
 
 async function refused(call, ...values) {
   for (const value of values) {
@@ -37,6 +39,31 @@ test('invalid settings are refused without showing a password', async () => {
   assert.equal(inspect(new Client({ user: 'shop', password: 'secret' })), 'Client {}');
 });
 
+test('the error for a URL tells what to use instead', () => {
+  for (const [endpoints, message] of [['redis://:secret@a:6379', /Redis clients.*gRPC port/], ['https://a', /option tls/], ['http://a/b', /no path/]]) {
+    assert.throws(() => new Client({ endpoints }), (error) => message.test(error.message) && !inspect(error).includes('secret'));
+  }
+});
+
+scenario('the error at another port names its protocol', async ({ t, connect, stream }) => {
+  const web = createServer();
+  await once(web.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => web.close());
+  const info = (endpoints, options) => connect({ endpoints, timeoutMs: 6000, ...options }).info(stream);
+  await Promise.all([
+    assert.rejects(info(process.env.MILLSTREAM_REDIS_ADDRESSES.split(',')), /UnavailableError.*port for Redis clients: use the node's gRPC port/),
+    assert.rejects(info(`127.0.0.1:${web.address().port}`, { tls: undefined }), /UnavailableError.*HTTP port/),
+    assert.rejects(info(ENDPOINTS[0], { tls: undefined }), /UnavailableError.*the port uses TLS/),
+  ]);
+});
+
+scenario('a refusal by the server names the option', async ({ client, stream }) => {
+  const declare = (options) => client.declareQueue(stream, 'g', options);
+  await assert.rejects(declare({ leaseMs: 31 * 86_400_000 }), { message: 'leaseMs exceeds the limit of 30 days', reason: 'LIMIT_EXCEEDED' });
+  await assert.rejects(declare({ backoff: { minMs: 2, maxMs: 1 } }), { message: /^backoff\.maxMs: / });
+  await assert.rejects(client.setCapacity(stream, { maxLength: 0 }), { message: /^maxLength: / });
+});
+
 scenario('invalid arguments are refused and change nothing', async ({ client, stream, policy, counters }) => {
   await policy();
   await client.append(stream, { n: 0 });
@@ -67,6 +94,7 @@ scenario('invalid arguments are refused and change nothing', async ({ client, st
   await refused(
     (test) => policy({ filter: [{ field: 'a', ...test }] }), {}, { equals: undefined }, { exists: false }, { equals: 1, prefix: 1 },
   );
+  await refused((options) => client.declareQueue(stream, 'g', options), null, { lease: 1 }, { leaseMs: 0 }, { deleteFinished: 1 });
   await refused((changes) => client.updatePolicy(stream, 'g', changes), {}, { leaseMs: undefined }, { lease: null });
   await refused((handler) => client.consume(stream, 'g', handler), undefined, function* () {}, async function* () {});
   await refused((options) => client.consume(stream, 'g', () => {}, options), { concurrency: 0 }, { maxEntries: 10_001 }, { onError: 1 });

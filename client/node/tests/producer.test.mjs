@@ -15,6 +15,23 @@ scenario('a producer keeps the order, and close waits for its entries', async ({
   await assert.rejects(producer.append({ n: 0 }), ClosedError);
 });
 
+scenario('closing the client stores what its producers have queued', async ({ connect, stream, other, numbers }) => {
+  const closing = connect();
+  const [first, second, idle] = [stream, other, stream].map((name) => closing.producer(name));
+  for (const fields of numbered(2500)) first.append(fields);
+  second.append({ n: 7 });
+  await Promise.all([closing.close(), assert.rejects(idle.append({ n: 0 }), ClosedError)]);
+  assert.deepEqual([await numbers(), await numbers(other)], [upTo(2500), [7]]);
+});
+
+scenario('closing the client fails if a queued entry is refused', async ({ connect, stream, numbers }) => {
+  const closing = connect();
+  const producer = closing.producer(stream);
+  for (const fields of [LONG_NAME, { n: 0 }]) producer.append(fields).catch(() => {});
+  await assert.rejects(closing.close(), InvalidArgumentError);
+  assert.deepEqual(await numbers(), [0]);
+});
+
 scenario('large entries are split into batches, and their buffer can be reused', async ({ client, stream }) => {
   const [producer, data] = [client.producer(stream), Buffer.alloc(400_000)];
   await Promise.all(upTo(12).map((n) => producer.append({ data: data.fill(n) })));

@@ -97,6 +97,15 @@ scenario('certificate files are read again for a new connection', async ({ conne
   await finished();
 });
 
+scenario('a CA file works as Windows saves it, also as a buffer', async ({ connect, stream }) => {
+  const { ca, cert, key } = optionsFromEnv().tls;
+  for (const encoding of ['utf8', 'utf16le']) {
+    const content = Buffer.from(`\ufeff${ca.replaceAll('\n', '\r\n')}`, encoding);
+    writeFileSync('windows.pem', content);
+    for (const tls of [{ caFile: 'windows.pem' }, { ca: content }]) assert.equal((await connect({ tls: { ...tls, cert, key } }).info(stream)).groups, 1);
+  }
+});
+
 scenario('http_proxy is not used for loopback, and an error names it without its password', async ({ t, stream, numbers }) => {
   const asked = new Set();
   const mock = createServer().on('connect', ({ url }, socket) => asked.add(url) && socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'));
@@ -115,12 +124,18 @@ scenario('http_proxy is not used for loopback, and an error names it without its
   assert.doesNotMatch(stdout, /secret|undefined/);
 });
 
-scenario('a client waits for a starting node without TLS and users', async ({ t, connect }) => {
-  const probe = createServer();
-  await once(probe.listen(0, '127.0.0.1'), 'listening');
-  const endpoints = `127.0.0.1:${probe.address().port}`;
-  await once(probe.close(), 'close');
-  const flags = ['--data-dir', 'plain', '--listen', endpoints, '--peer-listen', '127.0.0.1:0', '--resp-listen', 'none'];
+scenario('a client waits for a starting node without TLS and users, and recognises its ports', async ({ t, connect }) => {
+  const probes = [createServer(), createServer()];
+  await Promise.all(probes.map((probe) => once(probe.listen(0, '127.0.0.1'), 'listening')));
+  const [endpoints, redis] = probes.map((probe) => `127.0.0.1:${probe.address().port}`);
+  await Promise.all(probes.map((probe) => once(probe.close(), 'close')));
+  const flags = ['--data-dir', 'plain', '--listen', endpoints, '--peer-listen', '127.0.0.1:0', '--resp-listen', redis];
   start(t, [`${process.env.PROGRAMS}/millstream-node`, ...flags], { env: {} });
   assert.match(await connect({ endpoints, tls: undefined, user: undefined, password: undefined }).append('a', { n: 0 }), /^\d+-0$/);
+  const info = (options) => connect({ timeoutMs: 6000, ...options }).info('a');
+  await Promise.all([
+    assert.rejects(info({ endpoints: redis, tls: undefined }), /port for Redis clients/),
+    assert.rejects(info({ endpoints: redis }), /port for Redis clients/),
+    assert.rejects(info({ endpoints }), /the port does not use TLS/),
+  ]);
 });

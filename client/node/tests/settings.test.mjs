@@ -52,10 +52,10 @@ test('each setting of a stream is returned, and can be sent again', () => {
   }
 });
 
-test('unknown references are read as the default', () => {
+test('unspecified and unknown references are read as not named', () => {
   for (const references of [0, 99]) {
     const config = create(streams.StreamConfigSchema, { retention: { references } });
-    assert.deepEqual(settings.fromStreamSettings({ config }).retention, { references: 'keep' });
+    assert.deepEqual(settings.fromStreamSettings({ config }).retention, {});
   }
 });
 

@@ -14,8 +14,8 @@ export const ENDPOINTS = process.env.MILLSTREAM_ENDPOINTS.split(',');
 // Only a failing test waits this long.
 const PATIENCE_MS = 40_000;
 
-// Warnings of Node.js, such as those of leaked listeners, fail the tests. Many tests use policies without a backoff.
-process.removeAllListeners('warning').on('warning', (warning) => warning.name === 'MillstreamWarning' || assert.ifError(warning));
+// Warnings of Node.js, such as those of leaked listeners, fail the tests.
+process.removeAllListeners('warning').on('warning', assert.ifError);
 
 export const run = promisify(execFile);
 export const cli = async (...words) => (await run(`${process.env.PROGRAMS}/millstream`, words)).stdout;
@@ -131,7 +131,7 @@ export function scenario(name, body) {
         dead: `${stream}:dead`,
         fill: (count) => client.producer(stream).appendAll(numbered(count)),
         numbers: async (of = stream, options = {}) => (await all(client.range(of, options))).map(({ fields }) => Number(fields.n)),
-        policy: (policy) => client.setPolicy(stream, 'g', { leaseMs: 120_000, ...policy }),
+        policy: (policy) => client.setPolicy(stream, 'g', { leaseMs: 120_000, backoff: { minMs: 0, maxMs: 0 }, ...policy }),
         counters: () => client.getPolicy(stream, 'g'),
         finished: () => until(() => group().then(({ lag, pending }) => lag === 0 && pending === 0)),
       });

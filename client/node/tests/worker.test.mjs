@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Batch, ClosedError, InvalidArgumentError, NotFoundError, Reject, Retry } from 'millstream-client';
+import { format } from 'node:util';
+import { Batch, ClosedError, Reject, Retry } from 'millstream-client';
 import { all, gate, proxy, scenario, until, upTo } from './support.mjs';
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
@@ -142,6 +143,33 @@ scenario('the batch of an expired delivery is not applied', async ({ policy, fil
   assert.deepEqual(await numbers(other), [deliveries]);
 });
 
+scenario('a batch from before a move of the group is refused, and its key is free at once', async (fixture) => {
+  const { client, stream, other, policy, consume, finished, counters } = fixture;
+  await policy({ orderingKey: 'account' });
+  await client.producer(stream).appendAll(Array(3).fill({ account: 'a' }));
+  let calls = 0;
+  const worker = consume(async () => {
+    const { a = 0 } = await client.getHash(other);
+    if (++calls === 3) await client.commit(new Batch().deleteKey(other).setGroupPosition(stream, 'g', '0-0'));
+    return new Batch().setHashFields(other, { a: Number(a) + 100 });
+  });
+  await finished();
+  await worker.stop();
+  assert.deepEqual([await client.getHash(other), calls, (await counters()).failed], [{ a: '300' }, 6, 0]);
+});
+
+scenario('an entry whose batch was stored before is acknowledged', async ({ client, other, policy, fill, consume, finished, counters, numbers }) => {
+  await policy();
+  await client.setKeyField(other, 'key');
+  const first = { ifKeyLastId: '0-0', idempotency: { producer: 'p', key: 'k' } };
+  const batch = new Batch().append(other, { key: 'a', n: 0 }, first).append(other, { key: 'a', n: 1 });
+  await client.commit(batch);
+  await fill(1);
+  const worker = consume(() => batch);
+  await finished();
+  assert.deepEqual([await numbers(other), worker.errors, (await counters()).failed], [[0, 1], [], 0]);
+});
+
 scenario('batches free the window, and a refused one fails its delivery', async (fixture) => {
   const { policy, fill, consume, finished, other, dead, numbers } = fixture;
   await policy({ maxDeliveries: 1, deadLetterStream: dead });
@@ -169,10 +197,11 @@ scenario('with a concurrency of 1, batches are applied in the order of the entri
 });
 
 scenario('a worker ends without a lease, its client or its group', async ({ client, connect, stream, policy, fill, consume, finished }) => {
-  await assert.rejects(consume(() => {}).done, InvalidArgumentError);
+  const message = new RegExp(`declare it with client.declareQueue\\("${stream}", "g"\\)$`);
+  await assert.rejects(consume(() => {}).done, { name: 'InvalidArgumentError', message });
   await policy();
   const closing = connect();
-  const cases = [[closing, () => closing.close(), ClosedError], [client, () => client.deleteGroup(stream, 'g'), NotFoundError]];
+  const cases = [[closing, () => closing.close(), ClosedError], [client, () => client.deleteGroup(stream, 'g'), { name: 'NotFoundError', message }]];
   for (const [by, end, expected] of cases) {
     const worker = consume(() => {}, {}, by);
     await fill(1);
@@ -202,11 +231,19 @@ scenario('a returned error counts as thrown', async ({ client, policy, fill, con
   assert.deepEqual((await all(client.range(dead))).map(({ fields }) => fields['dead-letter-reason']), ['never', 'TypeError: wrong']);
 });
 
+scenario('a failed delivery is printed with its stream and group', async ({ t, client, stream, policy, consume }) => {
+  await policy({ backoff: { minMs: 60_000, maxMs: 60_000 } });
+  const [id, printed] = [await client.append(stream, { n: 0 }), gate()];
+  t.mock.method(console, 'error', (...parts) => printed.open(format(...parts)));
+  consume(() => new TypeError('wrong'), { onError: undefined });
+  assert.equal((await printed).split('\n')[0], `millstream: stream ${stream}, group g: delivery 1 of entry ${id}: TypeError: wrong`);
+});
+
 scenario('a reconnect is printed without a stack trace', async ({ t, connect, policy, fill, consume, finished }) => {
   await policy();
   await fill(1);
   const [link, printed] = [await proxy(t), gate()];
-  t.mock.method(console, 'error', (_, error) => printed.open(error));
+  t.mock.method(console, 'error', (...parts) => printed.open(format(...parts)));
   consume(() => {}, { onError: undefined }, connect({ endpoints: link.endpoints }));
   await finished();
   link.reset();

@@ -98,9 +98,9 @@ const abilities = {
     say(id, customer, cents + 1, paid, note, sku, count);
   }),
   async trimmed_tail() {
-    const error = await take(client.tail(stream, { after: '1-0', reportTrims: true }), 1).catch((error) => error);
+    const error = await take(client.tail(stream, { after: '1-0' }), 1).catch((error) => error);
     say(error instanceof TrimmedError && 'trimmed', error.trimmedId);
-    for (const { id } of await take(client.tail(stream, { after: error.trimmedId, reportTrims: true }), 2)) say(id);
+    for (const { id } of await take(client.tail(stream, { after: error.trimmedId }), 2)) say(id);
   },
   async trace() {
     const spans = new InMemorySpanExporter();
