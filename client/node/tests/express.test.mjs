@@ -8,5 +8,5 @@ test('the tests of orders-express pass', async () => {
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, MILLSTREAM_NODE: `${process.env.PROGRAMS}/millstream-node` };
   const npm = (script) => run('npm', ['run', script], { cwd: '../orders-express', env }).catch((error) => assert.fail(error.stdout));
   await npm('build');
-  assert.match((await npm('test')).stdout, /pass 3/);
+  assert.match((await npm('test')).stdout, /pass 5/);
 });

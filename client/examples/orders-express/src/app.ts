@@ -7,6 +7,9 @@ import { Batch, type Client, ConflictError, type Entry, jsonFields, OutcomeUnkno
 import { EVENTS, Item, NIGHTS, toEvent, TOTALS } from './shop.js';
 
 const ITEMS_MAX = 5;
+/** Proxies must neither store nor buffer a feed, and they close one that is silent for long. */
+const FEED_HEADERS = { 'Content-Type': 'text/event-stream', 'Cache-Control': 'no-cache', 'X-Accel-Buffering': 'no' };
+const KEEPALIVE_MS = 15_000;
 
 /** Adds an item, unless the order is full. A repeated request adds nothing. Returns the reason of a refusal. */
 export async function addItem(client: Client, item: Item): Promise<string | undefined> {
@@ -16,11 +19,21 @@ export async function addItem(client: Client, item: Item): Promise<string | unde
     if (repeated) return repeated.article === item.article && repeated.cents === item.cents ? undefined : 'the key belongs to another item';
     if (history.length >= ITEMS_MAX) return 'the order is full';
     try {
-      await client.append(EVENTS, jsonFields({ ...item, position: history.length }), { ifKeyLastId: history.at(-1)?.id ?? '0-0' });
+      await client.append(EVENTS, jsonFields(item), { ifKeyLastId: history.at(-1)?.id ?? '0-0' });
       return;
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;
     }
+  }
+}
+
+/** For an entry that is no item, the message has only the id, so that a browser continues after it. */
+function toMessage(entry: Entry): string {
+  try {
+    return `id: ${entry.id}\ndata: ${JSON.stringify(entry.decode(toEvent))}\n\n`;
+  } catch (error) {
+    console.error(String(error));
+    return `id: ${entry.id}\n\n`;
   }
 }
 
@@ -48,19 +61,21 @@ export async function createApp(client: Client): Promise<Express> {
     response.json(Number(cents));
   });
 
+  // The workers can continue, because the results of their earlier deliveries are refused.
   app.post('/totals/rebuild', async (_request, response) => {
     await client.commit(new Batch().deleteKey(TOTALS).setGroupPosition(EVENTS, 'totals', '0-0'));
     response.status(202).json(null);
   });
 
-  // All events. A browser that connects again names the last one that it has.
+  // All events. A browser that connects again names the last one that it has, and continues with those that still exist.
   app.get('/feed', async (request, response) => {
     const [after, closed] = [request.get('Last-Event-ID') ?? '0-0', new AbortController()];
     if (!/^\d{1,19}-\d{1,19}$/.test(after)) return void response.status(422).json({ detail: 'Last-Event-ID is not an id' });
-    response.on('close', () => closed.abort()).writeHead(200, { 'Content-Type': 'text/event-stream' }).flushHeaders();
-    const entries = Readable.from(client.tail(EVENTS, { after, signal: closed.signal }));
-    const events = entries.map((entry: Entry) => `id: ${entry.id}\ndata: ${JSON.stringify(entry.decode(toEvent))}\n\n`);
-    await pipeline(events, response).catch((error) => closed.signal.aborted || console.error(error));
+    response.on('close', () => closed.abort()).writeHead(200, FEED_HEADERS).flushHeaders();
+    const keepalive = setInterval(() => response.write(':\n\n'), KEEPALIVE_MS);
+    const entries = Readable.from(client.tail(EVENTS, { after, reportTrims: false, signal: closed.signal }));
+    await pipeline(entries.map(toMessage), response).catch((error) => closed.signal.aborted || console.error(error));
+    clearInterval(keepalive);
   });
 
   app.get('/', (_request, response) => response.sendFile(fileURLToPath(new URL('../index.html', import.meta.url)), { dotfiles: 'allow' }));

@@ -8,15 +8,12 @@ export const EVENTS = 'shop:events';
 export const TOTALS = 'shop:totals';
 export const NIGHTS = 'shop:nights';
 export const REPORTS = 'shop:reports';
-export const DEAD_LETTERS = 'shop:dead';
 
 const text = z.string().min(1).max(200);
 /** `request` is the Idempotency-Key of the request. */
 export const Item = z.object({ order: text, request: text, article: text, cents: z.int().min(1).max(1_000_000) });
 export type Item = z.infer<typeof Item>;
-/** `position` is the number of earlier items in the order. */
-const ItemAdded = Item.extend({ position: z.int() });
-export const toEvent = (value: unknown): z.infer<typeof ItemAdded> => ItemAdded.parse(value);
+export const toEvent = (value: unknown): Item => Item.parse(value);
 
 export const provider = new NodeTracerProvider({ spanProcessors: process.env.PRINT_SPANS ? [new BatchSpanProcessor(new ConsoleSpanExporter())] : [] });
 provider.register();
