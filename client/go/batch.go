@@ -73,6 +73,9 @@ func (b *Batch) SetString(key, value string, ttl time.Duration) *Batch {
 
 // SetHashFields sets up to 10,000 fields of a hash, and keeps the others.
 func (b *Batch) SetHashFields(key string, payload Payload) *Batch {
+	if value, isJSON := payload.(jsonPayload); isJSON {
+		payload = jsonPayload{value: value.value, storesNull: true}
+	}
 	fields, err := toFields(payload)
 	request := &pb.SetHashFieldsRequest{Key: key, Fields: fields}
 	return b.add(&pb.BatchOperation{Operation: &pb.BatchOperation_SetHashFields{SetHashFields: request}}, err)

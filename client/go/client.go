@@ -23,6 +23,7 @@ type Client struct {
 	calls     *calls
 	logger    *slog.Logger
 	tracer    Tracer
+	producers busyProducers
 }
 
 // New checks the options, and returns a client that connects with its first call. The error is an [ErrInvalidArgument].
@@ -38,11 +39,18 @@ func New(options Options) (*Client, error) {
 	return &Client{transport: transport, calls: newCalls(transport, options.Timeout), logger: logger, tracer: options.Tracer}, nil
 }
 
-// Close closes the session and the connections, and ends all calls. Stop workers and close producers first. It returns nil.
+// Close stores what the client's producers have queued, and waits for that up to their [ProducerOptions.Timeout]. It then closes the
+// session and the connections, and ends all calls. Stop workers first.
+//
+// It fails if an entry was not stored, unless a flush has reported that. It also logs the error, because a deferred call drops it.
 func (c *Client) Close() error {
+	err := c.producers.close()
+	if err != nil {
+		c.logger.Error("millstream: the client has closed without storing all entries", "error", err)
+	}
 	c.calls.close()
 	c.transport.close()
-	return nil
+	return err
 }
 
 // Call makes any unary call of the package pb, with retries. It fills the identity of a write that has no request key.

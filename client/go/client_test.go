@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io/fs"
+	"iter"
 	"log/slog"
 	"net"
 	"os"
@@ -52,8 +53,7 @@ func connect(t *testing.T) (ctx context.Context, client *millstream.Client, stre
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(func() { cancel(); client.Close() })
 	stream = t.Name()
-	must(client.CreateGroup(ctx, stream, "g", millstream.Start))
-	check(client.SetPolicy(ctx, stream, "g", millstream.Policy{Lease: time.Hour, MaxDeliveries: 1, DeadLetterStream: stream + ":dead"}))
+	must(client.DeclareQueue(ctx, stream, "g", millstream.Policy{Lease: time.Hour, MaxDeliveries: 1}))
 	return ctx, client, stream
 }
 
@@ -186,6 +186,71 @@ func TestAProducerKeepsTheOrderOfEachSender(t *testing.T) {
 	if length := must(client.Info(ctx, stream)).Length; length != 2000 {
 		t.Errorf("the stream has %d entries", length)
 	}
+}
+
+func TestClosingAClientStoresTheEntriesOfItsProducersOrFails(t *testing.T) {
+	ctx, client, stream := connect(t)
+	entry := millstream.Map{"n": "1"}
+	sendAndClose := func(stream string, options millstream.ProducerOptions) error {
+		sender := must(millstream.New(millstream.OptionsFromEnv()))
+		producer := sender.NewProducer(stream, options)
+		for range 100 {
+			must(producer.Send(ctx, entry))
+		}
+		err := sender.Close()
+		if late := second(producer.Send(ctx, entry)); !errors.Is(late, millstream.ErrClosed) {
+			t.Errorf("an entry after the end: %v", late)
+		}
+		return err
+	}
+	check(sendAndClose(stream, millstream.ProducerOptions{}))
+	if length := must(client.Info(ctx, stream)).Length; length != 100 {
+		t.Errorf("the stream has %d entries", length)
+	}
+	check(client.SetCapacity(ctx, stream, millstream.Capacity{MaxLength: 100}))
+	if err := sendAndClose(stream, millstream.ProducerOptions{Timeout: time.Second}); err == nil || !strings.Contains(err.Error(), stream) {
+		t.Errorf("a full stream: %v", err)
+	}
+	// This entry has failed before the client closes.
+	must(client.Commit(ctx, millstream.NewBatch().SetString(stream+":string", "x", 0)))
+	refused := second(must(client.NewProducer(stream+":string", millstream.ProducerOptions{}).Send(ctx, entry)).Wait(ctx))
+	if err := client.Close(); refused == nil || !errors.Is(err, refused) {
+		t.Errorf("%v is not %v", err, refused)
+	}
+}
+
+func TestATailReportsTheTrimsAfterItsStart(t *testing.T) {
+	ctx, client, stream := connect(t)
+	add := func(options ...millstream.Option) millstream.ID {
+		return must(client.Append(ctx, stream, millstream.Map{"n": "1"}, options...)).ID
+	}
+	tail := func(after millstream.ID, options millstream.TailOptions) func() (millstream.Entry, error, bool) {
+		next, stop := iter.Pull2(client.Tail(ctx, stream, after, options))
+		t.Cleanup(stop)
+		return next
+	}
+	expect := func(next func() (millstream.Entry, error, bool), want, wantTrimmed millstream.ID) {
+		t.Helper()
+		entry, err, _ := next()
+		trimmed := &millstream.TrimmedError{}
+		if errors.As(err, &trimmed); entry.ID != want || trimmed.TrimmedID != wantTrimmed {
+			t.Errorf("got %v, %v", entry.ID, err)
+		}
+	}
+	var none millstream.ID
+	first, missed, kept := add(), add(), add(millstream.MaxLength(1))
+	expect(tail(first, millstream.TailOptions{}), none, missed)
+	expect(tail(first, millstream.TailOptions{SkipTrims: true}), kept, none)
+	fromStart := tail(millstream.Start, millstream.TailOptions{})
+	expect(fromStart, kept, none)
+	missed, _ = add(), add(millstream.MaxLength(1))
+	expect(fromStart, none, missed)
+
+	// A stream without entries has nothing to miss.
+	must(client.Trim(ctx, stream, 0))
+	must(client.Schedule(ctx, stream, millstream.Map{"n": "1"}, millstream.After(500*time.Millisecond)))
+	_, err, _ := tail(millstream.Start, millstream.TailOptions{})()
+	check(err)
 }
 
 func TestTheReadmeShowsTheExamples(t *testing.T) {

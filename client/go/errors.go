@@ -13,7 +13,8 @@ var (
 	ErrInvalidArgument = fmt.Errorf("%w: invalid argument", ErrRefused)
 	// ErrNotFound means that the stream or group does not exist.
 	ErrNotFound = fmt.Errorf("%w: not found", ErrRefused)
-	// ErrAlreadyExists means that a request key belongs to another request.
+	// ErrAlreadyExists means that a request key belongs to another request, or that a batch was stored before. The metadata then has
+	// "first_id", the id that its append with a condition got.
 	ErrAlreadyExists = fmt.Errorf("%w: already exists", ErrRefused)
 	// ErrConflict means that a condition does not hold. The metadata has the present id as "last_id" or "key_last_id".
 	ErrConflict = fmt.Errorf("%w: conflict", ErrRefused)
@@ -89,7 +90,7 @@ func refusal(message, reason string, metadata map[string]string) *Error {
 	if !isKnown {
 		kind = ErrRefused
 	}
-	return &Error{Reason: reason, Metadata: metadata, message: message, kind: kind}
+	return &Error{Reason: reason, Metadata: metadata, message: nameOption(message, metadata["field"]), kind: kind}
 }
 
 // invalid returns the error that a node gives for an invalid field.

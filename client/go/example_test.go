@@ -57,11 +57,7 @@ func ExampleClient_Consume() {
 		Customer string `json:"customer"`
 		Cents    int    `json:"cents"`
 	}
-	must(client.CreateGroup(ctx, "orders", "billing", millstream.Start))
-	check(client.SetPolicy(ctx, "orders", "billing", millstream.Policy{
-		Lease: 30 * time.Second, Backoff: &millstream.Backoff{Min: time.Second, Max: time.Minute},
-		MaxDeliveries: 5, DeadLetterStream: "{orders}:dead",
-	}))
+	must(client.DeclareQueue(ctx, "orders", "billing", millstream.Policy{}))
 	must(client.Append(ctx, "orders", millstream.JSON(Order{"c-17", 1250})))
 
 	bill := func(ctx context.Context, delivery millstream.Delivery) (*millstream.Batch, error) {
@@ -92,4 +88,22 @@ func ExampleClient_Tail() {
 		break
 	}
 	// Output: 17
+}
+
+func ExampleClient_ReadGroup() {
+	ctx := context.Background()
+	client := must(millstream.New(millstream.OptionsFromEnv()))
+	defer client.Close()
+
+	must(client.DeclareQueue(ctx, "readings", "export", millstream.Policy{}))
+	for range 3 {
+		must(client.Append(ctx, "readings", millstream.Map{"celsius": "21"}))
+	}
+	deliveries := must(client.ReadGroup(ctx, "readings", "export", "exporter-1", millstream.ReadGroupOptions{Count: 500, Wait: time.Second}))
+	var ids []millstream.ID
+	for _, delivery := range deliveries {
+		ids = append(ids, delivery.ID)
+	}
+	fmt.Println(must(client.Ack(ctx, "readings", "export", ids...)))
+	// Output: 3
 }

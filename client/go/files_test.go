@@ -1,10 +1,15 @@
 package millstream
 
 import (
+	"encoding/pem"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 )
 
 func TestAPasswordFileIsDecodedOrRefusedWithTheCause(t *testing.T) {
@@ -25,6 +30,22 @@ func TestAPasswordFileIsDecodedOrRefusedWithTheCause(t *testing.T) {
 	} {
 		if _, err := read(content); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: %v", content, err)
+		}
+	}
+}
+
+func TestACAFileWorksAsWindowsSavesIt(t *testing.T) {
+	server := httptest.NewTLSServer(nil)
+	server.Close()
+	text := strings.ReplaceAll(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})), "\n", "\r\n")
+	options := Options{CAFile: filepath.Join(t.TempDir(), "ca.pem")}
+	for _, form := range []encoding.Encoding{unicode.UTF8BOM, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)} {
+		content, _ := form.NewEncoder().Bytes([]byte(text))
+		if err := os.WriteFile(options.CAFile, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := options.tlsConfig(); err != nil {
+			t.Errorf("%v: %v", form, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package millstream
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -18,6 +19,21 @@ func toPosition(after ID) *pb.GroupPosition {
 	return &pb.GroupPosition{Position: &pb.GroupPosition_After{After: toID(after)}}
 }
 
+// DeclareQueue prepares a stream and a group for [Client.Consume]. It creates what is missing; a new group begins with the first entry.
+//
+// It sets the options that the policy has, and keeps the group's others. What is then still missing gets a default: a lease of 30 s, a
+// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as the dead-letter stream. It takes the option
+// [DeleteFinished]. It returns false if the queue was like this already, so each instance of a program can call it at its start.
+func (c *Client) DeclareQueue(ctx context.Context, stream, group string, policy Policy, options ...Option) (bool, error) {
+	o, err := collect(options, "DeleteFinished")
+	request := &pb.DeclareQueueRequest{Stream: stream, Group: group, Policy: &pb.Policy{}, DeleteFinished: o.deletesFinished}
+	if err := cmp.Or(err, toMessage(policy, request.Policy)); err != nil {
+		return false, err
+	}
+	response, err := invoke[pb.DeclareQueueResponse](ctx, c, request)
+	return response.Changed, err
+}
+
 // CreateGroup creates a group that reads the entries after an id: with [Start] all, and with [End] only new ones. It also creates a
 // missing stream. It returns false, and changes nothing, if the group exists.
 func (c *Client) CreateGroup(ctx context.Context, stream, group string, after ID) (bool, error) {
@@ -29,7 +45,8 @@ func (c *Client) CreateGroup(ctx context.Context, stream, group string, after ID
 	return err == nil, err
 }
 
-// SetGroupPosition moves a group, so that it reads the entries after an id again, or skips those before.
+// SetGroupPosition moves a group, so that it reads the entries after an id again, or skips those before. After a move
+// back, a group with a policy refuses the results of earlier deliveries, so its workers can keep running.
 func (c *Client) SetGroupPosition(ctx context.Context, stream, group string, after ID) error {
 	return c.call(ctx, &pb.SetGroupPositionRequest{Stream: stream, Group: group, Position: toPosition(after)}, &pb.SetGroupPositionResponse{})
 }
@@ -70,13 +87,13 @@ func fromGroup(group *pb.GroupInfo) GroupInfo {
 	return info
 }
 
-// SetPolicy replaces the whole policy of a group. It logs what is probably a mistake in it.
+// SetPolicy replaces the whole policy of a group.
 func (c *Client) SetPolicy(ctx context.Context, stream, group string, policy Policy) error {
 	request := &pb.SetPolicyRequest{Stream: stream, Group: group, Policy: &pb.Policy{}}
 	if err := toMessage(policy, request.Policy); err != nil {
 		return err
 	}
-	return c.setPolicy(ctx, request)
+	return c.call(ctx, request, &pb.SetPolicyResponse{})
 }
 
 // UpdatePolicy sets the options that changes has, removes those named in remove, and keeps the others.
@@ -95,20 +112,12 @@ func (c *Client) UpdatePolicy(ctx context.Context, stream, group string, changes
 		return invalid("changes", "at least one option is needed, and none can be both set and removed")
 	}
 	slices.Sort(request.Update)
-	return c.setPolicy(ctx, request)
+	return c.call(ctx, request, &pb.SetPolicyResponse{})
 }
 
 // RemovePolicy removes the policy of a group, which then first delivers the entries that wait.
 func (c *Client) RemovePolicy(ctx context.Context, stream, group string) error {
-	return c.setPolicy(ctx, &pb.SetPolicyRequest{Stream: stream, Group: group})
-}
-
-func (c *Client) setPolicy(ctx context.Context, request *pb.SetPolicyRequest) error {
-	response, err := invoke[pb.SetPolicyResponse](ctx, c, request)
-	for _, warning := range response.Warnings {
-		c.logger.Warn("millstream: "+warning, "stream", request.Stream, "group", request.Group)
-	}
-	return err
+	return c.call(ctx, &pb.SetPolicyRequest{Stream: stream, Group: group}, &pb.SetPolicyResponse{})
 }
 
 // GetPolicy returns the policy of a group with its counters.
@@ -129,8 +138,8 @@ func (c *Client) ResumeGroup(ctx context.Context, stream, group string) (bool, e
 	return response.Changed, err
 }
 
-// Cancel cancels up to 10,000 jobs in all groups, by deleting their entries. The context of a running handler ends, and its result is
-// not stored. It returns the number of those that existed.
+// Cancel cancels up to 10,000 jobs in all groups, by deleting their entries and dead letters. The context of a running handler ends,
+// and its result is not stored. It returns the number of those that existed.
 func (c *Client) Cancel(ctx context.Context, stream string, ids ...ID) (int64, error) {
 	if len(ids) == 0 {
 		return 0, nil
@@ -153,11 +162,13 @@ type DeadLetter struct {
 }
 
 // The last fields of a dead letter.
-var origin = []string{"stream", "id", "group", "consumer", "deliveries", "reason"}
+var deadLetterFields = []string{
+	"dead-letter-stream", "dead-letter-id", "dead-letter-group", "dead-letter-consumer", "dead-letter-deliveries", "dead-letter-reason",
+}
 
 func toDeadLetter(entry Entry) (DeadLetter, bool) {
-	own := len(entry.Fields) - len(origin)
-	if own < 0 || !slices.EqualFunc(entry.Fields[own:], origin, func(field Field, name string) bool { return field.Name == "dead-letter-"+name }) {
+	own := len(entry.Fields) - len(deadLetterFields)
+	if own < 0 || !slices.EqualFunc(entry.Fields[own:], deadLetterFields, func(field Field, name string) bool { return field.Name == name }) {
 		return DeadLetter{}, false
 	}
 	values := convertAll(entry.Fields[own:], func(field Field) string { return field.Value })

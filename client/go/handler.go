@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"millstream/pb"
@@ -24,11 +23,13 @@ const (
 // [context.Cause] says which.
 type Handler func(ctx context.Context, delivery Delivery) (*Batch, error)
 
-// Delivery is an entry for a handler.
+// Delivery is an entry for a handler, or from [Client.ReadGroup].
 type Delivery struct {
 	Entry
 	// DeliveryCount is the number of deliveries of the entry, including this one.
 	DeliveryCount int64
+	// Token identifies this delivery in a [Settlement].
+	Token uint64
 }
 
 // NewDelivery makes a first delivery with the id 1-0, for the unit test of a handler. It panics if an append would refuse the payload.
@@ -37,7 +38,7 @@ func NewDelivery(payload Payload) Delivery {
 	if err != nil {
 		panic(err)
 	}
-	return Delivery{Entry{ID{1, 0}, fromFields(fields)}, 1}
+	return Delivery{Entry: Entry{ID{1, 0}, fromFields(fields)}, DeliveryCount: 1}
 }
 
 // RejectError is the result of [Reject].
@@ -69,10 +70,7 @@ func RetryAfter(delay time.Duration, err error) error {
 // toFailure returns the settlement for the error of a handler, and whether the handler has chosen it.
 func toFailure(err error) (settlement *pb.Settlement, isDeliberate bool) {
 	// Unlike a call of Error, this survives a nil pointer.
-	reason := strings.ToValidUTF8(fmt.Sprint(err), "?")
-	// The cut can split a character.
-	reason = strings.ToValidUTF8(reason[:min(len(reason), reasonBytesMax)], "")
-	settlement = &pb.Settlement{Action: pb.SettleAction_SETTLE_ACTION_FAIL, Reason: reason}
+	settlement = &pb.Settlement{Action: pb.SettleAction_SETTLE_ACTION_FAIL, Reason: toReason(fmt.Sprint(err))}
 	// Unwrap of a nil pointer can panic. The delivery then fails as after any other error.
 	defer func() { _ = recover() }()
 	var rejection *RejectError

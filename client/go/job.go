@@ -15,7 +15,6 @@ import (
 // job is a delivery that a worker has.
 type job struct {
 	Delivery
-	token uint64
 	// These three are set when its handler starts. The timer is for HandlerTimeout.
 	startedAt time.Time
 	cancel    context.CancelCauseFunc
@@ -31,12 +30,17 @@ func (w *worker) begin(job *job) {
 	ctx, cancel := context.WithCancelCause(w.lifetime)
 	w.running[job], job.startedAt, job.cancel = true, time.Now(), cancel
 	if limit := w.options.HandlerTimeout; limit > 0 {
-		job.timer = w.later(limit, func() {
-			if w.running[job] {
-				err := fmt.Errorf("the handler exceeded its time limit of %v: %w", limit, context.DeadlineExceeded)
-				cancel(err)
-				w.end(job, err)
-			}
+		exceeded := fmt.Errorf("the handler exceeded its time limit of %v: %w", limit, context.DeadlineExceeded)
+		limited, stop := context.WithTimeoutCause(ctx, limit, exceeded)
+		ctx, job.cancel = limited, func(why error) { cancel(why); stop() }
+		// The context cannot replace the timer, because it also ends with the lease, while the handler keeps its place.
+		job.timer = time.AfterFunc(limit, func() {
+			<-limited.Done()
+			w.update(func() {
+				if w.running[job] {
+					w.end(job, exceeded)
+				}
+			})
 		})
 	}
 	go w.process(ctx, job)
@@ -75,7 +79,11 @@ func (w *worker) complete(ctx context.Context, job *job, batch *Batch, err error
 		if !w.running[job] {
 			// It has exceeded a time limit.
 			err = context.Cause(ctx)
-		} else if mustStore = err == nil && batch != nil && w.held[job.token] != nil; mustStore {
+		} else if ctx.Err() == context.DeadlineExceeded {
+			// It has noticed its deadline before the timer.
+			err = context.Cause(ctx)
+			w.end(job, err)
+		} else if mustStore = err == nil && batch != nil && w.held[job.Token] != nil; mustStore {
 			delete(w.running, job)
 			job.isStoring = true
 			w.storing++
@@ -95,11 +103,16 @@ func (w *worker) complete(ctx context.Context, job *job, batch *Batch, err error
 		w.storing--
 		switch {
 		case err == nil:
-			delete(w.held, job.token)
+			delete(w.held, job.Token)
 		case errors.Is(err, ErrConflict) && details(err).Metadata["id"] != "":
 			// Only the settlement names an entry. Any other condition is the handler's, which then decides again.
 			w.logger.Warn("millstream: the entry was settled before, or its lease is lost; this attempt stored no result", "id", job.ID)
-			delete(w.held, job.token)
+			// After the group was moved back, the entry holds its ordering key until this worker lets go of it.
+			w.release(job)
+		case errors.Is(err, ErrAlreadyExists) && details(err).Metadata["first_id"] != "":
+			// The same batch was stored before, so the work is done.
+			err = nil
+			w.settle(job, &pb.Settlement{Action: pb.SettleAction_SETTLE_ACTION_ACK})
 		case errors.Is(err, ErrAccessDenied) || errors.Is(err, ErrClosed) || needsNewerNodes(err):
 			// This is not the fault of the entry. Failing the delivery would make each entry a dead letter.
 			if w.fatal == nil {
@@ -132,7 +145,7 @@ func (w *worker) end(job *job, err error) {
 func (w *worker) fail(job *job, err error) {
 	settlement, isDeliberate := toFailure(err)
 	// A loss was reported, and is the likely cause of the error.
-	if !isDeliberate && w.held[job.token] != nil {
+	if !isDeliberate && w.held[job.Token] != nil {
 		w.logger.Warn("millstream: the delivery has failed", "id", job.ID, "delivery", job.DeliveryCount, "error", err)
 	}
 	w.settle(job, settlement)
@@ -140,7 +153,7 @@ func (w *worker) fail(job *job, err error) {
 
 // store applies a batch together with the acknowledgement. It waits during an outage, and until a stop also for room.
 func (w *worker) store(ctx context.Context, job *job, batch *Batch) (err error) {
-	ack := &pb.Settlement{Id: toID(job.ID), Token: job.token, Action: pb.SettleAction_SETTLE_ACTION_ACK}
+	ack := &pb.Settlement{Id: toID(job.ID), Token: job.Token, Action: pb.SettleAction_SETTLE_ACTION_ACK}
 	settle := &pb.SettleRequest{Stream: w.start.Stream, Group: w.start.Group, Consumer: w.start.Consumer, Settlements: []*pb.Settlement{ack}}
 	request := batch.request()
 	for _, operation := range request.Operations {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"unicode/utf8"
 
@@ -15,11 +16,20 @@ import (
 // jsonFields is the field that names the fields whose values are JSON. All others are text. All our libraries share this form.
 const jsonFields = "json-fields"
 
-type jsonPayload struct{ value any }
+// The fields that the libraries and the server add to an entry. They are not properties of its value.
+var reservedFields = slices.Concat(
+	[]string{jsonFields, traceparent, tracestate, "schedule-name", "schedule-planned", "schedule-missed"}, deadLetterFields)
+
+type jsonPayload struct {
+	value any
+	// A hash keeps the fields that a write leaves out, so there null must replace the earlier value.
+	storesNull bool
+}
 
 // JSON stores a struct or a map with its types, for [Entry.Decode]. Each property is a field, so filters and ordering keys see it.
+// A property that is null, such as a nil pointer, map or slice, gets no field.
 func JSON(value any) Payload {
-	return jsonPayload{value}
+	return jsonPayload{value: value}
 }
 
 func (payload jsonPayload) encode() ([]*pb.Field, error) {
@@ -31,7 +41,7 @@ func (payload jsonPayload) encode() ([]*pb.Field, error) {
 	if json.Unmarshal(encoded, &properties) != nil || properties == nil {
 		return nil, invalid("fields", "must be a struct or a map")
 	}
-	for _, name := range []string{jsonFields, "traceparent", "tracestate"} {
+	for _, name := range reservedFields {
 		if _, isUsed := properties[name]; isUsed {
 			return nil, invalid("fields", "the name "+name+" is reserved")
 		}
@@ -45,7 +55,9 @@ func (payload jsonPayload) encode() ([]*pb.Field, error) {
 		} else if err := json.Unmarshal(properties[name], &text); err != nil {
 			return nil, invalid("fields", err.Error())
 		}
-		fields = append(fields, toField(name, text))
+		if string(properties[name]) != "null" || payload.storesNull {
+			fields = append(fields, toField(name, text))
+		}
 	}
 	if len(names) > 0 || len(fields) == 0 {
 		list, _ := marshal(names) // Strings cannot fail.
@@ -63,8 +75,9 @@ func marshal(value any) ([]byte, error) {
 	return bytes.TrimSpace(buffer.Bytes()), err
 }
 
-// Decode fills target, as [json.Unmarshal] does, with the value that [JSON] or another of our libraries has stored. The fields of other
-// entries count as strings. If the entry does not fit, the error is [ErrDecode].
+// Decode fills target, as [json.Unmarshal] does, with the value that [JSON] or another of our libraries has stored. Any other field is a
+// string, unless the target cannot take one there: then its text is read as JSON, such as 250, true or [1,2]. The fields of schedules,
+// dead letters and traces are left out. If the entry does not fit, the error is [ErrDecode].
 func (e Entry) Decode(target any) error {
 	err := decode(e.Fields, target)
 	var notPointer *json.InvalidUnmarshalError
@@ -89,7 +102,7 @@ func decode(fields Fields, target any) error {
 		_, isRepeated := properties[field.Name]
 		_, isJSON := slices.BinarySearch(names, field.Name)
 		switch {
-		case isRepeated || field.Name == jsonFields || field.Name == traceparent || field.Name == tracestate:
+		case isRepeated || slices.Contains(reservedFields, field.Name):
 		case !utf8.ValidString(field.Value):
 			return fmt.Errorf("the field %s is not UTF-8", field.Name)
 		case !isJSON:
@@ -100,6 +113,36 @@ func decode(fields Fields, target any) error {
 			return fmt.Errorf("the field %s is not JSON", field.Name)
 		}
 	}
+	for _, name := range names {
+		if _, exists := properties[name]; !exists && !slices.Contains(reservedFields, name) {
+			properties[name] = nil
+		}
+	}
+	err := unmarshal(properties, target)
+	if err == nil || errors.As(err, new(*json.InvalidUnmarshalError)) {
+		return err
+	}
+	for name, value := range properties {
+		if text, isText := value.(string); isText && asksForJSON(reflect.TypeOf(target).Elem(), name, text) {
+			properties[name] = json.RawMessage(text)
+		}
+	}
+	return unmarshal(properties, target)
+}
+
+// asksForJSON reports whether a property of a type needs a text as JSON instead of as a string. It tries both, so that all rules of
+// encoding/json for names, tags and methods apply.
+func asksForJSON(target reflect.Type, name, text string) bool {
+	if !json.Valid([]byte(text)) {
+		return false
+	}
+	try := func(value any) error { return unmarshal(map[string]any{name: value}, reflect.New(target).Interface()) }
+	err := try(text)
+	// Another error can be that of a method that misses the other properties.
+	return errors.As(err, new(*json.UnmarshalTypeError)) || err != nil && try(json.RawMessage(text)) == nil
+}
+
+func unmarshal(properties map[string]any, target any) error {
 	encoded, err := marshal(properties)
 	if err != nil {
 		return err

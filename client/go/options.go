@@ -36,7 +36,7 @@ type Options struct {
 	// Zero: 10 s, plus the time that a large message needs on a slow link.
 	Timeout time.Duration
 
-	// Logger gets the errors that workers, producers and tails survive, and warnings about policies. Nil: [slog.Default].
+	// Logger gets the errors that workers, producers and tails survive. Nil: [slog.Default].
 	Logger *slog.Logger
 
 	// Tracer makes spans, and continues the trace of each entry in its handler; see the package otelmillstream. Nil: no tracing.
@@ -72,13 +72,26 @@ func (o *Options) addresses() ([]string, error) {
 		}
 		if port < 1 || port > 65535 {
 			// The text is not repeated, because a URL can contain a password.
-			return nil, invalid("Endpoints", fmt.Sprintf("number %d is not host or host:port", i+1))
+			return nil, invalid("Endpoints", fmt.Sprintf("number %d %s", i+1, endpointProblem(endpoint)))
 		}
 		if address := match[1] + ":" + strconv.Itoa(port); !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
 		}
 	}
 	return addresses, nil
+}
+
+// endpointProblem says why an endpoint is not valid.
+func endpointProblem(endpoint string) string {
+	switch scheme, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(endpoint)), "://"); scheme {
+	case "redis", "rediss":
+		return "is a URL for Redis clients: name the node's gRPC port as host:port, by default 7420"
+	case "https":
+		return "is a URL with https: name host or host:port, and set CAFile or TLS"
+	case "http":
+		return "is not http://host or http://host:port: it can have no user and no path"
+	}
+	return "is not host or host:port"
 }
 
 // checkClearText fails if a password without TLS would leave this machine, and the endpoints do not allow that.

@@ -23,14 +23,14 @@ const (
 type ProducerOptions struct {
 	// MaxEntries and MaxBytes limit the entries without a result. Default: 10,000 and 32 MiB.
 	MaxEntries, MaxBytes int
-	// Timeout limits a batch with all its retries. Default: one minute.
+	// Timeout limits a batch with all its retries, and the wait of [Client.Close]. Default: one minute.
 	Timeout time.Duration
 }
 
 // Producer appends entries to one stream in the order of [Producer.Send], each at most once, also across a failover. One batch is in
 // progress at a time, and the entries that arrive meanwhile form the next one. A failed entry does not stop later ones.
 //
-// While the stream is full, the entries wait without a time limit. Closing the client ends that wait.
+// While the stream is full, the entries wait without a time limit. [Client.Close] ends that wait after the timeout.
 type Producer struct {
 	client               *Client
 	calls                *calls
@@ -114,6 +114,9 @@ func (p *Producer) enqueue(entry *PendingAppend) (<-chan struct{}, error) {
 	if p.isClosed {
 		return nil, &Error{message: "the producer is closed", kind: ErrClosed}
 	}
+	if !p.client.producers.add(p) {
+		return nil, errClientClosed
+	}
 	if len(p.queue) == 0 {
 		go p.sendAll()
 	} else if len(p.queue) >= p.maxEntries || p.bytes+entry.bytes > p.maxBytes {
@@ -139,10 +142,11 @@ func (p *Producer) Flush(ctx context.Context) error {
 	defer p.mu.Unlock()
 	err := p.firstError
 	p.firstError = nil
+	p.leaveIfIdle()
 	return err
 }
 
-// Close refuses further entries, flushes, and closes the session. Call it before the process exits, or queued entries are lost.
+// Close refuses further entries, flushes, and closes the session. [Client.Close] does that too.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.isClosed = true
@@ -204,7 +208,15 @@ func (p *Producer) finish(count int) bool {
 	p.queue = p.queue[count:]
 	close(p.progress)
 	p.progress = make(chan struct{})
+	p.leaveIfIdle()
 	return len(p.queue) > 0
+}
+
+// leaveIfIdle lets the client forget a producer that has nothing to store or to report, so that an abandoned one can be collected.
+func (p *Producer) leaveIfIdle() {
+	if len(p.queue) == 0 && p.firstError == nil {
+		p.client.producers.remove(p)
+	}
 }
 
 // send sets the results of the entries before the first one for which the stream has no room, and returns their number.

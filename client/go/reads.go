@@ -14,7 +14,7 @@ import (
 const (
 	pageItems = 1000
 	// A longer wait would hide an outage for as long.
-	tailWait = 10 * time.Second
+	callWaitMax = 10 * time.Second
 )
 
 // RangeOptions select entries. The zero value selects all.
@@ -114,12 +114,14 @@ func toBound(id ID) *pb.IdBound {
 
 // TailOptions change a tail.
 type TailOptions struct {
-	// ReportTrims ends it with a [TrimmedError], instead of skipping entries that were trimmed before they were read.
-	ReportTrims bool
+	// SkipTrims continues after entries that were trimmed before they were read.
+	SkipTrims bool
 }
 
 // Tail yields the entries after an id, and waits for further ones until the context ends, which is an error. With [End], it starts at the
 // end that the stream has when the iteration begins. Once a node has answered, it continues after an outage of any length.
+//
+// It ends with a [TrimmedError] if it has missed entries because they were trimmed. With [Start], it begins with whatever exists.
 func (c *Client) Tail(ctx context.Context, stream string, after ID, options TailOptions) iter.Seq2[Entry, error] {
 	return paged(func() func() ([]Entry, bool, error) {
 		position := &pb.ReadPosition{Stream: stream, Position: &pb.ReadPosition_After{After: toID(after)}}
@@ -131,7 +133,7 @@ func (c *Client) Tail(ctx context.Context, stream string, after ID, options Tail
 			request := &pb.ReadRequest{Streams: []*pb.ReadPosition{position}}
 			// The first call does not wait. It turns the end into an id, so that a retry skips no entry.
 			if hasBegun {
-				request.Wait = durationpb.New(tailWait)
+				request.Wait = durationpb.New(callWaitMax)
 			}
 			response, err := invoke[pb.ReadResponse](ctx, c, request)
 			if hasBegun && errors.Is(err, ErrUnavailable) && details(err).cause == nil {
@@ -143,8 +145,14 @@ func (c *Client) Tail(ctx context.Context, stream string, after ID, options Tail
 				return nil, false, err
 			}
 			page := response.Streams[0]
-			if options.ReportTrims && page.TrimmedId != nil {
-				return nil, false, &TrimmedError{fromID(page.TrimmedId)}
+			if page.TrimmedId != nil && !options.SkipTrims {
+				if hasBegun || after != Start {
+					return nil, false, &TrimmedError{fromID(page.TrimmedId)}
+				}
+				if len(page.Entries) == 0 {
+					// Otherwise the next call would report the trims from before the start.
+					page.NextAfter = page.TrimmedId
+				}
 			}
 			hasBegun, position.Position = true, &pb.ReadPosition_After{After: page.NextAfter}
 			return convertAll(page.Entries, fromEntry), true, nil

@@ -84,7 +84,8 @@ func (c *Client) GetKeyField(ctx context.Context, stream string) (string, error)
 	return string(response.KeyField), err
 }
 
-// EraseKey deletes all entries with this value in the key field, and returns their number. An error can leave a part of them deleted.
+// EraseKey deletes all entries with this value in the key field, also retries, dead letters and scheduled ones, and returns their number.
+// An error can leave a part of them deleted.
 func (c *Client) EraseKey(ctx context.Context, stream, key string) (int64, error) {
 	for erased := int64(0); ; {
 		response, err := invoke[pb.EraseKeyResponse](ctx, c, &pb.EraseKeyRequest{Stream: stream, Key: []byte(key)})

@@ -30,6 +30,7 @@ var errClientClosed = &Error{message: "the client is closed", kind: ErrClosed}
 type transport struct {
 	options   Options
 	addresses []string
+	ports     portProbes
 
 	mu sync.Mutex
 	// The address that gets the next attempt.
@@ -145,8 +146,10 @@ func (a attempt) failed(ctx context.Context, err error, wasSent bool) *failure {
 	if why := context.Cause(a.lifetime); why != nil && f.reason == "" {
 		f.message, f.isTimeout = fmt.Sprintf("%s: %v", a.address, why), false
 	} else if !wasSent && !f.isTimeout {
-		if a.tls == nil && strings.Contains(f.message, "server preface") {
-			f.message += "; if the cluster uses TLS, set CAFile"
+		if !strings.Contains(f.message, "while dialing") {
+			if problem := a.transport.ports.problem(a.address, a.tls); problem != "" {
+				f.message += "; " + problem
+			}
 		}
 		// A new channel has the renewed certificates, and does not wait before it connects.
 		a.close(errors.New(strings.TrimPrefix(f.message, a.address+": ")))

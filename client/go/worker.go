@@ -32,8 +32,8 @@ type ConsumeOptions struct {
 	// Concurrency is the number of handlers that run at a time, at most 10,000. Zero: 1.
 	Concurrency int
 
-	// HandlerTimeout fails a delivery and ends its context, and another handler takes the place. The late result is ignored. The time in
-	// which a returned batch waits does not count. Zero: no limit.
+	// HandlerTimeout sets the deadline of a handler's context. The delivery then fails, and another handler takes the place. The late
+	// result is ignored. The time in which a returned batch waits does not count. Zero: no limit.
 	HandlerTimeout time.Duration
 
 	// Grace is how long handlers may run after a stop. Then their contexts end, and their entries are released. Zero: 30 s.
@@ -85,7 +85,7 @@ type worker struct {
 }
 
 // Consume passes the entries of a group to a handler until the context ends, and extends their leases. The group needs a policy with a
-// lease. At the end, it releases the entries that wait, lets the running handlers finish, and returns nil.
+// lease; see [Client.DeclareQueue]. At the end, it releases the entries that wait, lets the running handlers finish, and returns nil.
 //
 // It fails with [ErrUnavailable] if the first connection takes [Options.Timeout]; later it reconnects without a limit. It fails with
 // [ErrRefused] if a node refuses it, as after the deletion of the group, or if the user may not apply the batch of a handler. It fails
@@ -232,8 +232,8 @@ func (w *worker) accept(message *pb.LeasedEntries) {
 		w.progressAt = time.Now()
 	}
 	for _, leased := range message.Entries {
-		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount)}, token: leased.Token}
-		w.held[job.token], w.waiting = job, append(w.waiting, job)
+		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}}
+		w.held[job.Token], w.waiting = job, append(w.waiting, job)
 	}
 	if w.isStopping {
 		w.releaseWaiting()
@@ -246,7 +246,7 @@ func (w *worker) startHandlers() {
 	for len(w.waiting) > 0 && len(w.running)+w.storing < w.options.Concurrency {
 		job := w.waiting[0]
 		w.waiting[0], w.waiting = nil, w.waiting[1:]
-		if w.held[job.token] == nil {
+		if w.held[job.Token] == nil {
 			// The lease is lost. This only frees the entry's place in the window.
 			w.release(job)
 			continue

@@ -3,6 +3,7 @@ package millstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -37,8 +38,8 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if hasStarted {
 			hasConnected, failures, previous, reportedAt = true, 0, nil, time.Time{}
 		}
-		if strings.Contains(f.message, "needs a policy with a lease") {
-			f.message += "; call SetPolicy with a Lease first"
+		if strings.Contains(f.message, "needs a policy with a lease") || refusalKinds[f.reason] == ErrNotFound {
+			f.message += fmt.Sprintf("; call DeclareQueue(ctx, %q, %q, millstream.Policy{}) first", w.start.Stream, w.start.Group)
 		}
 		f.keepCause(previous)
 		previous = f
@@ -181,7 +182,7 @@ func (w *worker) extendLeases() {
 	for _, job := range w.held {
 		if !job.isExtending {
 			job.isExtending = true
-			w.call.settle(&pb.Settlement{Id: toID(job.ID), Token: job.token, Action: pb.SettleAction_SETTLE_ACTION_EXTEND})
+			w.call.settle(&pb.Settlement{Id: toID(job.ID), Token: job.Token, Action: pb.SettleAction_SETTLE_ACTION_EXTEND})
 		}
 	}
 	w.extension = w.later(w.lease/3, w.extendLeases)
@@ -189,9 +190,9 @@ func (w *worker) extendLeases() {
 
 // settle reports the end of a delivery, and repeats that until a node confirms it.
 func (w *worker) settle(job *job, settlement *pb.Settlement) {
-	delete(w.held, job.token)
-	settlement.Id, settlement.Token = toID(job.ID), job.token
-	w.unconfirmed[job.token] = settlement
+	delete(w.held, job.Token)
+	settlement.Id, settlement.Token = toID(job.ID), job.Token
+	w.unconfirmed[job.Token] = settlement
 	if w.call != nil {
 		w.call.settle(settlement)
 	}
@@ -225,7 +226,7 @@ func (w *worker) cancelJobs(ids []*pb.EntryId) {
 
 // lose tells the handler that the worker no longer has the entry.
 func (w *worker) lose(job *job, why error) {
-	delete(w.held, job.token)
+	delete(w.held, job.Token)
 	// The job's own batch may have removed the entry, and its reply tells.
 	if !job.isStoring {
 		w.logger.Warn("millstream: "+why.Error(), "id", job.ID)

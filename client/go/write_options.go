@@ -20,6 +20,7 @@ type writeOptions struct {
 	trim                *pb.TrimPolicy
 	scheduleName        *string
 	keepsDue, isInvalid bool
+	deletesFinished     bool
 }
 
 // RequestKey makes a write safe to repeat from another process. For at least 5 minutes, the same request of this user with this key
@@ -58,6 +59,11 @@ func Name(name string) Option {
 // KeepDue makes an entry with a [Name] due when the replaced one was, so that constant updates cannot postpone it forever.
 func KeepDue() Option {
 	return Option{"KeepDue", func(o *writeOptions) { o.keepsDue = true }}
+}
+
+// DeleteFinished gives a queue the retention that deletes an entry when all groups have finished it.
+func DeleteFinished() Option {
+	return Option{"DeleteFinished", func(o *writeOptions) { o.deletesFinished = true }}
 }
 
 func collect(options []Option, allowed ...string) (writeOptions, error) {

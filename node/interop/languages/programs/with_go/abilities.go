@@ -203,7 +203,7 @@ func printOrder(_ context.Context, delivery millstream.Delivery) (*millstream.Ba
 }
 
 func trimmedTail(ctx context.Context, client *millstream.Client, stream string) {
-	options := millstream.TailOptions{ReportTrims: true}
+	options := millstream.TailOptions{}
 	var trimmed *millstream.TrimmedError
 	for _, err := range client.Tail(ctx, stream, first, options) {
 		if !errors.As(err, &trimmed) {
