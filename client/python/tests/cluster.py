@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import grpc
-from millstream import AsyncClient, Client, Options, Policy
+from millstream import AsyncClient, Backoff, Client, Options, Policy
 from millstream.admin.v1 import cluster_service_pb2
 
 ENDPOINTS = os.environ["MILLSTREAM_ENDPOINTS"].split(",")
@@ -22,6 +22,7 @@ FOLDER = Path(os.environ["CLUSTER_DIR"])
 NODES = (1, 2, 3)
 # Only a failing test waits this long.
 PATIENCE = 30
+NO_PAUSE = Backoff(0, 0)
 
 logging.getLogger("millstream").addHandler(logging.NullHandler())
 
@@ -114,8 +115,8 @@ class Case(unittest.IsolatedAsyncioTestCase):
         self.addAsyncCleanup(client.close)
         return client
 
-    def set_policy(self, lease=60, **settings):
-        self.client.set_policy(self.stream, "g", Policy(lease=lease, **settings))
+    def set_policy(self, lease=60, backoff=NO_PAUSE, **settings):
+        self.client.set_policy(self.stream, "g", Policy(lease=lease, backoff=backoff, **settings))
 
     def info(self):
         return self.client.get_policy(self.stream, "g")

@@ -60,14 +60,14 @@ class FullStreams(Case):
         self.assertEqual(self.numbers(), list(range(60)))
         self.assertEqual([result.result() for result in results], [entry.id for entry in self.client.range(self.stream)])
 
-    def test_closing_the_client_ends_the_wait_of_a_producer(self) -> None:
+    def test_closing_the_client_limits_the_wait_of_a_producer(self) -> None:
         self.limit(1)
-        with self.connect() as client:
-            producer = m.Producer(client, self.stream)
+        with self.assertRaises(m.StreamFullError), self.connect() as client:
+            producer = m.Producer(client, self.stream, timeout=3)
             results = [producer.send({"n": number}) for number in range(3)]
             results[0].result(PATIENCE)
-            time.sleep(0.2)
-        self.assertIsInstance(results[2].exception(PATIENCE), m.ClosedError)
+        self.assertIsInstance(results[2].exception(0), m.StreamFullError)
+        self.assertEqual(self.numbers(), [0])
 
     def test_an_interrupt_limits_the_wait_of_a_producer(self) -> None:
         self.limit(1)
@@ -85,9 +85,9 @@ class FullStreams(Case):
         self.fill(1)
         seen: list[m.Delivery] = []
 
-        async def copy(delivery: m.Delivery) -> m.Result:
+        async def copy(delivery: m.Delivery) -> m.Batch:
             seen.append(delivery)
-            return m.Result().append(output, delivery.fields)
+            return m.Batch().append(output, delivery.fields)
 
         consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", copy, handler_timeout=0.1)
         running = asyncio.create_task(consumer.run())

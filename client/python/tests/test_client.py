@@ -49,6 +49,15 @@ class Package(Case):
             Path(file.name).write_text("#old\nnew\n")
             self.assertRaisesRegex(m.InvalidArgumentError, "more than one line", m.Options.from_env)
 
+    def test_a_url_is_refused_with_the_right_form(self) -> None:
+        for url, advice in [("redis://:secret@a", "Redis clients"), ("https://a", "Tls"), ("http://a:1/b", "gRPC port")]:
+            with self.assertRaisesRegex(m.InvalidArgumentError, advice) as raised:
+                m.Options(endpoints=url)
+            self.assertNotIn("secret", str(raised.exception))
+
+    def test_a_batch_is_described_by_its_name(self) -> None:
+        self.assertEqual((m.Batch.__name__, m.Result), ("Batch", m.Batch))
+
     def test_both_interfaces_have_the_same_methods(self):
         for blocking, other in [(m.Client, m.AsyncClient), (m.Consumer, m.AsyncConsumer), (m.Producer, m.AsyncProducer)]:
             self.assertEqual(*[{name for name in dir(kind) if name[0] != "_"} for kind in (blocking, other)])
@@ -59,7 +68,9 @@ class Calls(Case):
         entry_id = self.client.append(self.stream, [("ζ", "🌊"), (b"\xff\0", b""), ("ζ", b"again")])
         [entry] = self.client.range(self.stream)
         self.assertEqual(entry, m.Entry(entry_id, (("ζ".encode(), "🌊".encode()), (b"\xff\0", b""), ("ζ".encode(), b"again"))))
-        self.assertEqual((entry.text("ζ"), entry.get(b"\xff\0"), entry.get("other")), ("🌊", b"", None))
+        self.assertEqual((entry.text("ζ"), entry.get(b"\xff\0"), entry.get("other")), ("🌊", "", None))
+        self.assertEqual((entry.get("ζ"), entry["ζ"]), ("🌊", "🌊"))
+        self.assertIn("raw", m.Delivery.of({"raw": b"\xff"}))
         self.assertRaises(KeyError, entry.text, "other")
         self.assertEqual(m.EntryId.parse(str(entry_id)), entry_id)
 
@@ -101,11 +112,6 @@ class Calls(Case):
         self.assertTrue(self.client.resume_group(self.stream, "g"))
         self.client.set_policy(self.stream, "g", None)
         self.assertEqual((self.info().policy, self.info().paused), (None, False))
-
-    def test_the_warnings_about_a_policy_are_logged(self) -> None:
-        with self.assertLogs("millstream", "WARNING") as logs:
-            self.set_policy(max_deliveries=3, dead_letter_stream=self.dead)
-        self.assertIn("backoff", logs.output[0])
 
     def test_settle_accepts_only_the_deliveries_of_the_consumer(self):
         self.set_policy()
@@ -220,10 +226,10 @@ class Security(Case):
         (folder / "admin").touch(0o600)
         (folder / "admin").write_text(f"admin:{password}\n", encoding="utf-8")
         (folder / "password").write_text(f"{password}\n", encoding="utf-8-sig")
-        ca = folder / "certs/ca.pem"
+        ca, redis = folder / "certs/ca.pem", unused_address()
         self.start(
             *(PROGRAMS / "millstream-node", "--data-dir", folder / "data", "--listen", address, "--admin-file", folder / "admin"),
-            *("--peer-listen", unused_address(), "--resp-listen", unused_address(), "--http-listen", "none", "--tls-ca", ca),
+            *("--peer-listen", unused_address(), "--resp-listen", redis, "--http-listen", "none", "--tls-ca", ca),
             *("--tls-cert", folder / "certs/127.0.0.1.pem", "--tls-key", folder / "certs/127.0.0.1-key.pem"),
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -236,7 +242,10 @@ class Security(Case):
             with m.Producer(client, "s") as producer:
                 sent = producer.send({"n": "0"})
 
-        (folder / "ca").write_text(ca.read_text(), encoding="utf-8-sig")
+        for encoding in ("utf-16", "utf-8-sig"):
+            (folder / "ca").write_text(ca.read_text(), encoding=encoding, newline="\r\n")
+            with m.Client(replace(options, tls=m.Tls(ca=folder / "ca"))) as client:
+                self.assertEqual(client.info("s").length, 1)
         variables = {"ENDPOINTS": address, "USER": "admin", "PASSWORD_FILE": folder / "password", "TLS_CA": folder / "ca"}
         with (
             mock.patch.dict("os.environ", {f"MILLSTREAM_{key}": str(value) for key, value in variables.items()}),
@@ -275,3 +284,24 @@ class Security(Case):
             self.assertRaises(m.UnavailableError, client.range, "s")
         with m.Client(m.Options(endpoints=address, timeout=2)) as client:
             self.assertRaisesRegex(m.UnavailableError, "uses TLS", client.range, "s")
+        with m.Client(replace(options, endpoints=redis, timeout=3)) as client:
+            self.assertRaisesRegex(m.UnavailableError, "port for Redis clients", client.range, "s")
+
+    def test_another_port_of_a_node_is_named(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        address, redis, http = unused_address(), unused_address(), unused_address()
+        self.start(
+            *(PROGRAMS / "millstream-node", "--data-dir", folder.name, "--listen", address, "--peer-listen", unused_address()),
+            *("--resp-listen", redis, "--http-listen", http),
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
+        with m.Client(m.Options(endpoints=address, timeout=30)) as client:
+            client.range("s")
+        mistakes = [(redis, None, "for Redis clients"), (http, None, "HTTP port"), (address, m.Tls(), "not use TLS")]
+        for endpoint, tls, cause in mistakes:
+            with self.subTest(cause), m.Client(m.Options(endpoints=endpoint, tls=tls, timeout=3)) as client:
+                with self.assertRaisesRegex(m.UnavailableError, cause) as raised:
+                    client.range("s")
+                self.assertNotIn("uses TLS", str(raised.exception))

@@ -12,7 +12,7 @@ from millstream.v1 import defaults_service_pb2 as patterns
 class StreamSettings(Case):
     def test_a_change_keeps_the_other_settings(self) -> None:
         initial = self.client.get_stream_settings(self.stream)
-        self.assertEqual((initial.idempotency_duration, initial.idempotency_keys_max), (100, 100))
+        self.assertEqual((initial.idempotency_duration, initial.idempotency_keys_max), (100, 10_000))
         self.assertEqual(initial.retention, m.Retention())
         limits = m.Retention(max_length=5, min_id="7-1", max_age=1.5, max_bytes=1000, references=m.References.ACKED)
         self.client.configure_stream(self.stream, m.StreamChanges(retention=limits, idempotency_keys_max=7))
@@ -23,10 +23,27 @@ class StreamSettings(Case):
         self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention()))
         self.assertEqual(self.client.get_stream_settings(self.stream), dataclasses.replace(changed, retention=m.Retention()))
 
-    def test_a_retention_deletes_entries(self) -> None:
-        self.fill(5)
-        self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=2)))
-        until(lambda: self.numbers() == [3, 4])
+    def test_a_retention_deletes_unfinished_entries_only_on_request(self) -> None:
+        ids = self.fill(5)
+        self.client.read_group(self.stream, "g", "c", count=2)
+        self.client.ack(self.stream, "g", ids[:2])
+        self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=1)))
+        until(lambda: self.numbers() == [2, 3, 4])
+        retention = m.Retention(max_length=1, references=m.References.KEEP)
+        self.client.configure_stream(self.stream, m.StreamChanges(retention=retention))
+        until(lambda: self.numbers() == [4])
+
+    def test_references_change_only_if_they_are_named(self) -> None:
+        for references in (None, *m.References):
+            self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=5, references=references)))
+            changed = self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=6)))
+            self.assertEqual(changed.retention, m.Retention(max_length=6, references=references))
+            self.assertEqual(self.client.configure_stream(self.stream, m.StreamChanges(retention=changed.retention)), changed)
+
+    def test_references_as_text_are_refused_with_their_spelling(self) -> None:
+        text: Any = "acked"
+        with self.assertRaisesRegex(m.InvalidArgumentError, r"references: must be .*References\.ACKED"):
+            self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=0, references=text)))
 
     def test_a_missing_stream_is_created_only_on_request(self) -> None:
         changes = m.StreamChanges(idempotency_keys_max=7)

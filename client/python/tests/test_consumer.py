@@ -29,8 +29,22 @@ class Consumer(Case):
 
     def test_a_group_without_a_policy_is_refused_with_a_hint(self):
         self.client.create_group(self.stream, "plain")
-        consumer = m.Consumer(self.client, self.stream, "plain", print)
-        self.assertRaisesRegex(m.InvalidArgumentError, "set_policy.*'plain'", consumer.run)
+        for stream, group, error in [
+            (self.stream, "plain", m.InvalidArgumentError),
+            (self.stream, "missing", m.NotFoundError),
+            (self.dead, "g", m.NotFoundError),
+        ]:
+            with self.assertRaises(error) as raised:
+                m.Consumer(self.client, stream, group, print).run()
+            self.assertIn(f"declare_queue({stream!r}, {group!r})", str(raised.exception))
+
+    def test_the_log_names_the_stream_and_the_group_of_a_failed_delivery(self):
+        self.set_policy()
+        [entry_id] = self.fill(1)
+        consumer = m.Consumer(self.client, self.stream, "g", lambda _: consumer.stop() or ValueError())
+        with self.assertLogs("millstream", "WARNING") as logs:
+            consumer.run()
+        self.assertIn(f"delivery 1 of entry {entry_id} (stream {self.stream!r}, group 'g') failed", logs.output[0])
 
     def test_failures_become_dead_letters_with_their_reasons_and_are_redriven(self):
         self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
@@ -131,7 +145,7 @@ class Consumer(Case):
             if len(processed) == 1:
                 request = groups.AckRequest(stream=self.stream, group="g", ids=[{"ms": lost.ms, "seq": lost.seq}])
                 await client.call(request, groups.AckResponse)
-                await eventually(lambda: any(f"{lost} is lost" in line for line in logs.output))
+                await eventually(lambda: any(f"lease of entry {lost} " in line for line in logs.output))
             else:
                 consumer.stop()
 
@@ -154,11 +168,11 @@ class Consumer(Case):
         self.fill(3)
         output, proceed, told = f"{self.stream}:output", threading.Event(), []
 
-        def handle(delivery: m.Delivery) -> m.Result:
+        def handle(delivery: m.Delivery) -> m.Batch:
             if delivery.text("n") != "2":
                 proceed.wait(PATIENCE)
             told.append(delivery.cancelled)
-            return m.Result().append(output, delivery.fields)
+            return m.Batch().append(output, delivery.fields)
 
         consumer = m.Consumer(self.client, self.stream, "g", handle, handler_timeout=0.5)
         with self.assertLogs("millstream", "WARNING") as logs, self.running(consumer):
@@ -174,13 +188,13 @@ class Consumer(Case):
         self.fill(1)
         output = f"{self.stream}:output"
 
-        async def handle(delivery: m.Delivery) -> m.Result:
+        async def handle(delivery: m.Delivery) -> m.Batch:
             if delivery.delivery_count == 1:
                 with self.assertRaises(asyncio.CancelledError):
                     await asyncio.Future()
             else:
                 consumer.stop()
-            return m.Result().append(output, {"n": delivery.delivery_count})
+            return m.Batch().append(output, {"n": delivery.delivery_count})
 
         consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, handler_timeout=0.1)
         await consumer.run()

@@ -26,7 +26,7 @@ class Examples(Case):
         self.assertEqual(m.EntryId.parse(output(producer).strip()), self.client.range("orders")[0].id)
         # The handlers run concurrently, so their output can be mixed.
         self.assertCountEqual(re.findall("billed|c-17|c-18", output(worker, 2)), ["billed", "c-17", "billed", "c-18"])
-        [letter] = until(lambda: self.client.range("{orders}:dead"))
+        [letter] = until(lambda: self.client.range("orders:dead"))
         self.assertEqual(output(other_calls), "1\n3\n")
         self.assertEqual(output(async_worker, 1), f"shipped {letter.text('dead-letter-id')}\n")
         self.assertEqual(output(keys), f"the last id is {self.client.range('account:7')[1].id}\n")

@@ -13,4 +13,4 @@ class Orders(unittest.TestCase):
         command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", ROOT / "client/examples/orders-fastapi"]
         environment = os.environ | {"MILLSTREAM_NODE": str(PROGRAMS / "millstream-node")}
         ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=180)
-        self.assertIn("4 passed", ended.stdout, ended.stdout + ended.stderr)
+        self.assertIn("6 passed", ended.stdout, ended.stdout + ended.stderr)

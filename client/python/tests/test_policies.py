@@ -6,7 +6,7 @@ import sys
 import time
 
 import millstream as m
-from cluster import PATIENCE, Case, until
+from cluster import NO_PAUSE, PATIENCE, Case, until
 from millstream import _convert as convert
 from millstream.v1 import consumer_group_service_pb2 as groups
 from millstream.v1 import delivery_service_pb2 as delivery
@@ -61,6 +61,44 @@ class Policies(Case):
         self.client.update_policy(self.stream, "g", remove=["jitter_percent"])
         self.assertEqual(self.info().policy, dataclasses.replace(policy, lease=30, filter=(), jitter_percent=None))
 
+    def test_a_queue_is_declared_with_safe_values_and_arguments_change_single_ones(self) -> None:
+        jobs = f"{self.stream}:jobs"
+        first = self.client.append(jobs, {"n": 0})
+        self.assertEqual([self.client.declare_queue(jobs, "g") for _ in range(2)], [True, False])
+        policy = m.Policy(lease=30, backoff=m.Backoff(1, 60), max_deliveries=20, dead_letter_stream=f"{jobs}:dead")
+        self.assertEqual(self.client.get_policy(jobs, "g").policy, policy)
+        self.assertEqual(self.client.get_stream_settings(jobs).retention, m.Retention())
+        self.assertTrue(self.client.declare_queue(jobs, "g", lease=60, backoff=NO_PAUSE, delete_finished=True))
+        self.assertFalse(self.client.declare_queue(jobs, "g"))
+        self.assertEqual(self.client.get_policy(jobs, "g").policy, dataclasses.replace(policy, lease=60, backoff=NO_PAUSE))
+        second = self.client.append(jobs, {"n": 1})
+        self.assertEqual([it.id for it in self.client.read_group(jobs, "g", "c")], [first, second])
+        self.client.ack(jobs, "g", [first])
+        until(lambda: [entry.id for entry in self.client.range(jobs)] == [second])
+
+    def test_an_invalid_queue_is_refused_with_the_name_and_the_unit_of_the_option(self) -> None:
+        for options, message in [
+            ({"leese": 1}, "leese: is not an option of a queue; these are delete_finished, lease, "),
+            ({"lease": 31 * 86400}, "lease exceeds the limit of 2592000 s$"),
+            ({"lease": 0}, "lease: must be at least 0.001 s$"),
+            ({"backoff": m.Backoff(2, 1)}, "backoff.max: must not be smaller"),
+            ({"max_deliveries": 0}, "max_deliveries: must be at least 1$"),
+        ]:
+            with self.subTest(options), self.assertRaisesRegex(m.InvalidArgumentError, f"^{message}"):
+                self.client.declare_queue(self.dead, "g", **options)
+        self.assertRaises(m.NotFoundError, self.client.info, self.dead)
+
+    def test_other_limits_name_their_options_too(self) -> None:
+        client, stream = self.client, self.stream
+        for call, message in [
+            (lambda: client.set_recurring_schedule(stream, "s", {"n": 0}, every=0.001), r"every: must be at least [\d.]+ s$"),
+            (lambda: client.set_idempotency_window(stream, duration=86401, max_keys=1), "duration: .* 86400 seconds"),
+            (lambda: client.set_idempotency_window(stream, duration=1, max_keys=10_001), "max_keys: .* 10000"),
+            (lambda: client.configure_stream(stream, m.StreamChanges(idempotency_duration=0)), "idempotency_duration: "),
+        ]:
+            with self.subTest(message):
+                self.assertRaisesRegex(m.InvalidArgumentError, f"^{message}", call)
+
     def test_an_invalid_update_changes_nothing(self) -> None:
         self.set_policy()
         for changes, remove in [
@@ -73,7 +111,7 @@ class Policies(Case):
             (m.Policy(filter=[m.Condition("a", one_of="12")]), []),
         ]:
             self.assertRaises(m.InvalidArgumentError, self.client.update_policy, self.stream, "g", changes, remove=remove)
-        self.assertEqual(self.info().policy, m.Policy(lease=60))
+        self.assertEqual(self.info().policy, m.Policy(lease=60, backoff=NO_PAUSE))
 
     def test_a_filter_skips_entries_and_a_priority_orders_the_others(self) -> None:
         self.set_policy(filter=[m.Condition("n", one_of=["1", "2", "4"])], priority_field="n")

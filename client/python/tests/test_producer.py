@@ -5,7 +5,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import millstream as m
-from cluster import Case
+from cluster import Case, unused_address
 
 
 class Producer(Case):
@@ -23,17 +23,49 @@ class Producer(Case):
             command = [sys.executable, "-c", start + program]
             return subprocess.run(command, env=environment, capture_output=True, text=True, check=True, timeout=120).stderr
 
-        forgets = """
-async def main():
-    async with m.AsyncClient() as client:
-        producer = m.AsyncProducer(client, stream)
-        for number in range(3):
-            await producer.send({"n": number})
-asyncio.run(main())"""
-        self.assertIn("was not closed; entries that may be lost: 3", errors(forgets))
         self.assertNotIn("was not closed", errors("m.Producer(m.Client(), stream).send({'n': 1}).result()"))
-        client = "client = m.Client()\nproducer = m.Producer(client, stream)\nclient.close()\n"
-        self.assertIn("entries that may be lost: 1", errors(client + "producer.send({'n': 1})"))
+        forgets = f"m.Producer(m.Client({unused_address()!r}), stream).send({{'n': 1}})"
+        self.assertIn("was not closed; entries that may be lost: 1", errors(forgets))
+
+    def test_closing_the_client_stores_the_entries_of_its_producers(self):
+        with self.connect() as client:
+            producer = m.Producer(client, self.stream)
+            for number in range(300):
+                producer.send({"n": number})
+            last = m.Producer(client, self.dead).send({"n": 0})
+        self.assertEqual((self.numbers(), last.result(0)), (list(range(300)), self.client.range(self.dead)[0].id))
+        self.assertRaises(m.ClosedError, producer.send, {"n": "late"})
+
+    async def test_closing_the_client_raises_the_error_of_an_entry_unless_it_is_interrupted(self):
+        async def send(then=None):
+            async with m.AsyncClient(unused_address()) as client:
+                producer = m.AsyncProducer(client, self.stream, timeout=0.2)
+                results.extend([await producer.send({"n": bytes(400_000)}) for _ in range(3)])
+                if then:
+                    raise then
+
+        results = []
+        with self.assertRaises(m.UnavailableError):
+            await send()
+        with self.assertLogs("millstream"), self.assertRaises(asyncio.CancelledError):
+            await send(asyncio.CancelledError)
+        self.assertEqual([type(result.exception()) for result in results], [m.UnavailableError] * 6)
+
+    async def test_closing_the_client_outlasts_the_cancelled_task_of_a_producer(self):
+        async with self.connect_async() as client:
+            producer = m.AsyncProducer(client, self.stream)
+            await producer.send({"n": 0})
+            producer._sender.cancel()
+            await asyncio.sleep(0)
+        self.assertEqual(self.numbers(), [0])
+        with self.assertRaises(m.OutcomeUnknownError):
+            async with self.connect_async() as client:
+                producer = m.AsyncProducer(client, self.stream)
+                # While the session is opened, `wait_for` of Python 3.11 can swallow a cancellation.
+                await (await producer.send({"n": 1}))
+                await producer.send({"n": 2})
+                await asyncio.sleep(0)
+                producer._sender.cancel()
 
     def test_threads_share_a_producer(self):
         with m.Producer(self.client, self.stream, max_entries=8) as producer, ThreadPoolExecutor(4) as threads:

@@ -81,6 +81,27 @@ class Reads(Case):
                 ids = self.fill(2)
             self.assertEqual(ids_of([await first, await anext(entries)]), ids)
 
+    def test_tail_reports_the_trimmed_entries_that_it_has_missed(self):
+        ids = self.fill(4)
+        self.client.trim(self.stream, max_length=1)
+        with self.assertRaises(m.TrimmedError) as raised:
+            next(self.client.tail(self.stream, ids[0]))
+        self.assertEqual(raised.exception.trimmed_id, str(ids[2]))
+        self.assertEqual(next(self.client.tail(self.stream, ids[0], report_trims=False)).id, ids[3])
+        entries = self.client.tail(self.stream, "0-0")
+        self.assertEqual(next(entries).id, ids[3])
+        self.fill(2)
+        self.client.trim(self.stream, max_length=1)
+        self.assertRaises(m.TrimmedError, next, entries)
+
+    async def test_tail_from_the_beginning_of_an_emptied_stream_waits(self):
+        self.fill(2)
+        self.client.trim(self.stream, max_length=0)
+        waits = self.record_waits()
+        first = asyncio.ensure_future(anext(self.connect_async().tail(self.stream, "0-0")))
+        await eventually(lambda: waits)
+        self.assertEqual(self.fill(1), [(await first).id])
+
     async def test_a_group_read_continues_when_the_leader_is_killed(self):
         leader = cluster.leader()
         reading = asyncio.create_task(self.connect_async(leader).read_group(self.stream, "g", "c", wait=PATIENCE))

@@ -22,7 +22,7 @@ class Results(Case):
         return (group.lag, group.pending) == (0, 0)
 
     async def copy(self, delivery):
-        return m.Result().append(self.output, delivery.fields)
+        return m.Batch().append(self.output, delivery.fields)
 
     @asynccontextmanager
     async def consuming(self, handler, client=None, **settings):
@@ -37,8 +37,8 @@ class Results(Case):
             await running
 
     def test_a_blocking_handler_returns_a_result_or_any_other_value(self):
-        result = m.Result().append(self.output, {"n": 1}).append(self.output, {"n": 2}, max_length=1)
-        values = [False, {"n": 0}, dict, m.Result(), result.schedule(self.output, {"n": 3}, delay=3600)]
+        result = m.Batch().append(self.output, {"n": 1}).append(self.output, {"n": 2}, max_length=1)
+        values = [False, {"n": 0}, dict, m.Batch(), result.schedule(self.output, {"n": 3}, delay=3600)]
         self.fill(len(values))
 
         def handle(delivery):
@@ -80,7 +80,7 @@ class Results(Case):
                 await m.AsyncConsumer(self.connect_async(), self.stream, "g", handler).run()
         spec = importlib.util.find_spec("millstream._batch")
         spec.loader.exec_module(second := importlib.util.module_from_spec(spec))
-        for value in (generator(None), async_generator(None), [m.Result()], (None, m.Result()), second.Result()):
+        for value in (generator(None), async_generator(None), [m.Batch()], (None, m.Batch()), second.Batch()):
             consumer = m.Consumer(self.client, self.stream, "g", lambda _, value=value: value)
             self.assertRaisesRegex(m.InvalidArgumentError, "handler: returned", consumer.run)
             self.assert_released()
@@ -122,11 +122,44 @@ class Results(Case):
                 self.client.settle(self.stream, "g", "c", [m.Settlement(delivery.id, m.Action.FAIL)])
                 # The same consumer has the entry again, so only the token distinguishes the deliveries.
                 await eventually(lambda: self.info().in_flight)
-            return m.Result().append(self.output, {"n": delivery.delivery_count})
+            return m.Batch().append(self.output, {"n": delivery.delivery_count})
 
         async with self.consuming(handle):
             self.fill(1)
         self.assertEqual(self.outputs(), [2])
+
+    async def test_a_result_from_before_a_move_is_refused_and_frees_its_ordering_key(self):
+        self.set_policy(lease=3600, ordering_key="key")
+        for _ in range(3):
+            self.client.append(self.stream, {"key": "a"})
+        totals = []
+
+        async def handle(delivery):
+            totals.append(int(self.client.get_string(self.output) or 0) + 100)
+            if len(totals) == 3:
+                self.client.commit(m.Batch().delete_key(self.output).set_group_position(self.stream, "g", "0-0"))
+            return m.Batch().set_string(self.output, totals[-1])
+
+        async with self.consuming(handle):
+            await eventually(lambda: len(totals) == 6)
+        self.assertEqual((totals, self.client.get_string(self.output), self.info().failed), ([100, 200, 300] * 2, "300", 0))
+
+    async def test_a_result_that_was_stored_before_acknowledges_its_entry(self):
+        self.client.set_key_field(self.output, "key")
+        batch = m.Batch().append(self.output, {"key": "a", "n": 0}, if_key_last_id="0-0", producer="p", idempotency_key="k")
+        self.client.commit(batch.append(self.output, {"key": "a", "n": 1}))
+
+        async def handle(delivery):
+            return batch
+
+        async with self.consuming(handle):
+            self.fill(1)
+        self.assertEqual((self.outputs(), self.info().failed), ([0, 1], 0))
+
+    def test_a_property_that_becomes_none_replaces_its_value_in_a_hash(self):
+        for note in ("urgent", None):
+            self.client.commit(m.Batch().set_hash_fields(self.output, m.json_fields({"note": note})))
+        self.assertEqual(m.Delivery.of(self.client.get_hash(self.output)).decode(dict), {"note": None})
 
     async def test_an_invalid_result_fails_the_delivery_and_stores_nothing(self):
         self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)

@@ -79,7 +79,8 @@ fn class(message: &Message) -> String {
             Kind::Bytes => ("str | bytes", " Returned as text if it is UTF-8."),
             Kind::Message(inner) if inner == "EntryId" => ("EntryId | str", " Returned as an EntryId."),
             Kind::Message(inner) => (class_name(inner), ""),
-            Kind::Enum(inner) if inner == "References" => ("References", ""),
+            // None stands for UNSPECIFIED.
+            Kind::Enum(inner) if inner == "References" => ("References | None", ""),
             Kind::Enum(inner) => panic!("the Python library has no type for {inner}"),
         };
         let (annotation, note) = match field.presence {
@@ -100,7 +101,7 @@ fn default(class: &str, field: &Field) -> &'static str {
         ("PolicyInfo", Presence::Required, Kind::Bool) => " = False",
         ("PolicyInfo", Presence::Required, Kind::Text | Kind::Bytes) => " = \"\"",
         ("PolicyInfo", Presence::Required, _) => " = 0",
-        (_, Presence::Required, Kind::Enum(_)) => " = References.KEEP",
+        (_, Presence::Required, Kind::Enum(_)) => " = None",
         (_, Presence::Required, _) => "",
         (_, Presence::Optional, _) => " = None",
         (_, Presence::Repeated, _) => " = ()",

@@ -15,6 +15,7 @@ from ._types import Entry
 from .v1 import stream_service_pb2 as streams
 
 if TYPE_CHECKING:
+    from ._producer import AsyncProducer
     from ._tracing import Tracing
 
 PAGE_ENTRIES_MAX = 10_000
@@ -37,6 +38,9 @@ class ClientBase:
         self._transport = Transport(self.options)
         self._calls = Calls(self._transport)
         self._tracing = _tracing() if self.options.tracing else None
+        # Those with entries that are not stored, and whose failure no flush has reported.
+        self._producers: set[AsyncProducer] = set()
+        self._closing = False
 
     async def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
         """Makes any unary call of `millstream.v1`, with retries. The client fills `request` of a write that has no key there.

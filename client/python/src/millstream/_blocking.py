@@ -51,13 +51,13 @@ class Client:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        self.close()
+        wait(self._inner.__aexit__(*exception))
 
     def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
         """See `AsyncClient.call`."""
         return wait(self._inner.call(request, response_type, timeout=timeout))
 
-    def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = False) -> Iterator[Entry]:
+    def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = True) -> Iterator[Entry]:
         """See `AsyncClient.tail`. If another thread closes the client, the iterator raises ClosedError."""
         entries, last_id = wait(self._inner._start_tail(stream, after, report_trims))
         while True:
@@ -80,6 +80,7 @@ class Client:
     set_capacity = _blocking(AsyncClient.set_capacity)
     get_capacity = _blocking(AsyncClient.get_capacity)
     delete_stream = _blocking(AsyncClient.delete_stream)
+    declare_queue = _blocking(AsyncClient.declare_queue)
     create_group = _blocking(AsyncClient.create_group)
     delete_group = _blocking(AsyncClient.delete_group)
     read_group = _blocking(AsyncClient.read_group)
@@ -117,7 +118,7 @@ class Client:
 
 
 class Producer:
-    """The blocking form of `AsyncProducer`. Close it before the process exits, or queued entries are lost."""
+    """The blocking form of `AsyncProducer`. Close it or its client before the process exits, to store the queued entries."""
 
     def __init__(
         self, client: Client, stream: str, *, max_entries: int = 10_000, max_bytes: int = 32 << 20, timeout: float = 60.0

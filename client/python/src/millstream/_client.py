@@ -5,11 +5,12 @@ import logging
 import math
 import time
 from collections.abc import AsyncIterator, Iterable, Iterator
+from typing import Any
 
 from . import _convert as convert
 from ._base import PAGE_ENTRIES_MAX
 from ._dead_letters import DeadLetterCalls
-from ._errors import AlreadyExistsError, TrimmedError, UnavailableError, encoding, invalid
+from ._errors import AlreadyExistsError, TrimmedError, UnavailableError, encoding, invalid, is_interrupt
 from ._event_sourcing import EventSourcingCalls
 from ._failure import pauses
 from ._schedules import ScheduleCalls
@@ -42,6 +43,8 @@ log = logging.getLogger("millstream")
 
 # A longer wait takes several calls, so that an outage is reported long before the wait ends.
 CALL_WAIT_SECONDS_MAX = 10.0
+IDEMPOTENCY_SECONDS_MAX = 86_400
+IDEMPOTENCY_KEYS_MAX = 10_000
 
 
 def _waits_ms(wait: float) -> Iterator[int]:
@@ -64,14 +67,27 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        await self.close()
+        try:
+            await self.close()
+        except Exception as error:
+            if not is_interrupt(exception):
+                raise
+            log.warning("a producer of the interrupted client has failed entries: %s", error)
 
     async def close(self) -> None:
-        """Closes the session and the connections. Stop consumers and close producers first."""
+        """Stores what the producers have queued, each within its `timeout`, and closes the connections. Stop consumers first.
+
+        Raises the first error of an entry that no `flush` has reported. The client is closed in any case.
+        """
+        self._closing = True
         try:
+            outcomes = await asyncio.gather(*(it._close_in_time() for it in list(self._producers)), return_exceptions=True)
             await self._calls.close(self.options.timeout)
         finally:
             self._transport.close()
+        for outcome in outcomes:
+            if outcome is not None:
+                raise outcome
 
     async def append(
         self,
@@ -145,14 +161,17 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     async def set_idempotency_window(self, stream: str, *, duration: float, max_keys: int) -> None:
         """Lets a stream remember idempotency keys for `duration` (up to a day), and `max_keys` (up to 10,000) of each producer.
 
-        The defaults are 100 s and 100 keys. A change discards the remembered keys. It creates a missing stream.
+        The defaults are 100 s and 10,000 keys. A change discards the remembered keys. It creates a missing stream.
         """
+        # A node would name the fields of its request.
+        if convert.check_seconds("duration", duration) > IDEMPOTENCY_SECONDS_MAX:
+            raise invalid("duration", f"must be at most {IDEMPOTENCY_SECONDS_MAX} seconds")
         with encoding():
             request = streams.ConfigureStreamRequest(
                 stream=stream,
                 create_stream=True,
-                idempotency_duration_s=math.ceil(convert.check_seconds("duration", duration)),
-                idempotency_keys_max=max_keys,
+                idempotency_duration_s=math.ceil(duration),
+                idempotency_keys_max=convert.check_count("max_keys", max_keys, IDEMPOTENCY_KEYS_MAX),
             )
         await self.call(request, streams.ConfigureStreamResponse)
 
@@ -192,11 +211,12 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
                 return [convert.from_entry(entry) for entry in entries]
         return []
 
-    async def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = False) -> AsyncIterator[Entry]:
+    async def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = True) -> AsyncIterator[Entry]:
         """Yields the entries after an id without end; by default those that are appended after the iteration begins.
 
         Raises UnavailableError only if the first call fails. Later it reconnects without a time limit, and repeats or skips no
-        entry that the stream still has. With `report_trims`, it raises TrimmedError if entries were trimmed before it read them.
+        entry. It raises TrimmedError if entries were trimmed before it read them, or skips those with `report_trims=False`.
+        After "0-0", it begins with the first entry that the stream still has.
         """
         entries, last_id = await self._start_tail(stream, after, report_trims)
         while True:
@@ -210,14 +230,19 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
             position = streams.ReadPosition(stream=stream, new_entries=True)
             if after is not None:
                 position.after.CopyFrom(convert.to_id(after))
-        return await self._read_for_tail(streams.ReadRequest(streams=[position]), report_trims)
+        is_beginning = after is not None and convert.from_id(position.after) == EntryId(0)
+        return await self._read_for_tail(streams.ReadRequest(streams=[position]), report_trims and not is_beginning)
 
     async def _read_for_tail(self, request: streams.ReadRequest, report_trims: bool) -> tuple[list[Entry], EntryId]:
         [page] = (await self.call(request, streams.ReadResponse)).streams
-        if report_trims and page.HasField("trimmed_id"):
-            trimmed_id = str(convert.from_id(page.trimmed_id))
-            message = f"entries up to {trimmed_id} were trimmed before they were read"
-            raise TrimmedError(message, metadata={"trimmed_id": trimmed_id})
+        if page.HasField("trimmed_id"):
+            trimmed_id = convert.from_id(page.trimmed_id)
+            if report_trims:
+                message = f"entries of the stream {page.stream!r} up to {trimmed_id} were trimmed before they were read"
+                raise TrimmedError(message, metadata={"trimmed_id": str(trimmed_id)})
+            if not page.entries:
+                # Otherwise the next read would report this trim.
+                return [], trimmed_id
         return [convert.from_entry(entry) for entry in page.entries], convert.from_id(page.next_after)
 
     async def _continue_tail(self, stream: str, after: EntryId, report_trims: bool) -> tuple[list[Entry], EntryId]:
@@ -316,6 +341,19 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
             request = streams.DeleteStreamRequest(stream=stream)
         return (await self.call(request, streams.DeleteStreamResponse)).deleted
 
+    async def declare_queue(self, /, stream: str, group: str, *, delete_finished: bool = False, **options: Any) -> bool:
+        """Makes a stream and a group a queue of jobs. Returns False if they were like this already, so call it at each start.
+
+        It creates a missing stream, and a missing group that begins with the first entry. `options` are those of `Policy`, such
+        as `lease=60`, and the others keep their values. A policy that lacks them gets a lease of 30 s, a backoff of 1 s to
+        1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream.
+
+        `delete_finished` replaces the stream's retention with one that deletes an entry when all groups have finished it.
+        """
+        with encoding():
+            request = convert.to_queue(stream, group, delete_finished, options)
+        return (await self.call(request, delivery.DeclareQueueResponse)).changed
+
     async def create_group(self, stream: str, group: str, *, after: EntryId | str | None = None, exist_ok: bool = False) -> bool:
         """Creates a group, and a missing stream. The group reads the entries after the id `after`: by default all, and with "$"
         only new ones.
@@ -334,7 +372,10 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         return True
 
     async def set_group_position(self, stream: str, group: str, after: EntryId | str) -> None:
-        """Moves a group, so that it reads the entries after an id next. "0-0" is the start, and "$" the end."""
+        """Moves a group, so that it reads the entries after an id next. "0-0" is the start, and "$" the end.
+
+        If a group with a policy is moved back, the results of its earlier deliveries are refused.
+        """
         with encoding():
             request = groups.SetGroupPositionRequest(stream=stream, group=group, position=convert.to_position(after))
         await self.call(request, groups.SetGroupPositionResponse)
@@ -415,7 +456,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         with encoding():
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
-        await self._set_policy(request)
+        await self.call(request, delivery.SetPolicyResponse)
 
     async def update_policy(self, stream: str, group: str, changes: Policy | None = None, *, remove: Iterable[str] = ()) -> None:
         """Sets the options that `changes` has, removes those named in `remove`, such as "filter", and keeps the others.
@@ -426,11 +467,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         with encoding():
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
-        await self._set_policy(request)
-
-    async def _set_policy(self, request: delivery.SetPolicyRequest) -> None:
-        for warning in (await self.call(request, delivery.SetPolicyResponse)).warnings:
-            log.warning("the policy of the group %r of %r: %s", request.group, request.stream, warning)
+        await self.call(request, delivery.SetPolicyResponse)
 
     async def get_policy(self, stream: str, group: str) -> PolicyInfo:
         """Returns the policy of a group with its counters."""

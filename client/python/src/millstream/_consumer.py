@@ -13,12 +13,12 @@ from contextlib import suppress
 from functools import partial
 
 from . import _convert as convert
-from ._batch import Result
+from ._batch import Batch
 from ._client import AsyncClient
-from ._errors import AccessDeniedError, ClosedError, DecodeError, OutcomeUnknownError, UnavailableError, encoding, invalid
+from ._errors import AccessDeniedError, ClosedError, DecodeError, OutcomeUnknownError, Reason, UnavailableError, encoding, invalid
 from ._failure import Failure, needs_newer_nodes, pauses
 from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, returns_only_constants
-from ._result import problem_of, store
+from ._result import describe, problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
 from .v1 import delivery_service_pb2 as pb
@@ -52,7 +52,7 @@ class AsyncConsumer:
     of the exception, and the group's policy decides about a retry. An entry can be processed again if its lease expires, for
     example during a long outage. A handler must not block the event loop, which extends the leases.
 
-    If the handler returns a `Result`, its entries are stored atomically with the acknowledgement. Returning an exception
+    If the handler returns a `Batch`, its entries are stored atomically with the acknowledgement. Returning an exception
     is like raising it. Other values are ignored.
     """
 
@@ -70,8 +70,8 @@ class AsyncConsumer:
         grace: float = 30.0,
         handler_timeout: float | None = None,
     ) -> None:
-        """The group needs a policy with a lease. The default `name` is unique and contains the host name and process id.
-        A consumer with such a name is deleted when it stops.
+        """The group needs a policy with a lease, which `declare_queue` gives it. The default `name` is unique and contains the
+        host name and process id. A consumer with such a name is deleted when it stops.
 
         `concurrency` handlers run at a time. `max_entries` (by default twice that number) and `max_bytes` limit the entries that
         the consumer holds, including those that wait for a handler. Handlers get `grace` seconds after `stop`.
@@ -146,8 +146,8 @@ class AsyncConsumer:
         Raises UnavailableError if the first connection fails for `Options.timeout`, RefusedError if a node refuses the call
         (as after the deletion of the group), and OutcomeUnknownError if results are still unconfirmed that long after a stop.
         If the handler returns something that cannot be awaited, this releases the entry, stops, and raises InvalidArgumentError.
-        It does the same for a generator, a list of results, or a Result of another copy of the package, and with
-        AccessDeniedError if the user may not store a Result. A node that is too old for a Result also stops the consumer.
+        It does the same for a generator, a list of batches, or a Batch of another copy of the package, and with
+        AccessDeniedError if the user may not store a Batch. A node that is too old for a Batch also stops the consumer.
         """
         if self._has_run:
             raise ClosedError("a consumer runs only once")
@@ -245,9 +245,9 @@ class AsyncConsumer:
                 except Failure as failure:
                     if self._closing:
                         return
-                    if "needs a policy with a lease" in str(failure):
-                        start = self._start
-                        failure.add_hint(f"call set_policy({start.stream!r}, {start.group!r}, Policy(lease=30)) first")
+                    is_missing = failure.reason in (Reason.STREAM_NOT_FOUND, Reason.GROUP_NOT_FOUND)
+                    if is_missing or "needs a policy with a lease" in str(failure):
+                        failure.add_hint(f"call declare_queue({self._start.stream!r}, {self._start.group!r}) first")
                     if self._call is not None:
                         first_deadline, delays, began = None, pauses(), time.monotonic()
                     self._transport.add_cause(failure, began)
@@ -361,18 +361,18 @@ class AsyncConsumer:
                 log.info("entry %s was settled before, or its lease had expired", convert.from_id(result.id))
             return
         self._extending.discard(result.token)
-        # An extension is also refused if the batch of a Result has overtaken it.
+        # An extension is also refused if the batch of a Batch has overtaken it.
         if not result.accepted and (delivery := self._held.pop(result.token, None)) and result.token not in self._storing:
             _mark_cancelled(delivery)
-            log.warning("the lease of entry %s is lost; it may be processed again", delivery.id)
+            log.warning("the lease of %s is lost; it may be processed again", describe(self._start, delivery))
 
     def _cancel(self, message: pb.CancelledEntries) -> None:
         ids = {convert.from_id(cancelled) for cancelled in message.ids}
-        # The batch of a Result may have removed the entry, and its reply tells.
+        # The batch of a Batch may have removed the entry, and its reply tells.
         for delivery in [it for it in self._held.values() if it.id in ids and it.token not in self._storing]:
             del self._held[delivery.token]
             _mark_cancelled(delivery)
-            log.warning("entry %s was cancelled", delivery.id)
+            log.warning("%s was cancelled", describe(self._start, delivery))
 
     def _start_handlers(self) -> None:
         while self._waiting and len(self._running) < self._concurrency and not self._stopping.is_set():
@@ -426,7 +426,7 @@ class AsyncConsumer:
         hung = f"; {len(self._abandoned)} earlier handlers still run after their cancellation" if self._abandoned else ""
         delivery = self._abandon(task)
         reason = f"the handler exceeded its time limit of {limit:g} s"
-        log.warning("delivery %d of entry %s failed: %s%s", delivery.delivery_count, delivery.id, reason, hung)
+        log.warning("delivery %d of %s failed: %s%s", delivery.delivery_count, describe(self._start, delivery), reason, hung)
         self._settle(delivery, Action.FAIL, reason)
         self._use_free_place(limit)
 
@@ -462,7 +462,7 @@ class AsyncConsumer:
             return
         if result is not None and (problem := problem_of(result)):
             self._stop_with(invalid("handler", problem), delivery)
-        elif isinstance(result, Result):
+        elif isinstance(result, Batch):
             storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
             # Waiting limits the results in memory to `concurrency`. Like a settlement, the batch outlasts `grace`.
             self._returned.add(task)
@@ -472,18 +472,23 @@ class AsyncConsumer:
             self._settle(delivery, Action.ACK)
 
     def _fail(self, delivery: Delivery, error: BaseException) -> None:
+        count, entry = delivery.delivery_count, describe(self._start, delivery)
         if isinstance(error, Reject | DecodeError):
+            # Without a dead-letter stream, nothing else shows the cause.
+            if isinstance(error, DecodeError):
+                log.warning("delivery %d of %s failed: %s", count, entry, error)
             self._settle(delivery, Action.REJECT, reason_of(error))
         elif isinstance(error, Retry):
-            log.info("delivery %d of entry %s asks for a delay of %g s", delivery.delivery_count, delivery.id, error.after)
+            log.info("delivery %d of %s asks for a delay of %g s", count, entry, error.after)
             self._settle(delivery, Action.FAIL, reason_of(error), error.after)
         else:
-            log.warning("delivery %d of entry %s failed", delivery.delivery_count, delivery.id, exc_info=error)
+            log.warning("delivery %d of %s failed", count, entry, exc_info=error)
             self._settle(delivery, Action.FAIL, reason_of(error))
 
-    async def _store(self, delivery: Delivery, result: Result) -> None:
+    async def _store(self, delivery: Delivery, result: Batch) -> None:
         try:
-            await store(self._client, self._start, delivery, result, self._stopping)
+            if action := await store(self._client, self._start, delivery, result, self._stopping):
+                self._settle(delivery, action)
         except UnavailableError:
             # Unlike a failure or an expired lease, this uses up no delivery.
             self._settle(delivery, Action.RELEASE)
@@ -491,7 +496,7 @@ class AsyncConsumer:
             if isinstance(error, AccessDeniedError) or needs_newer_nodes(error):
                 self._stop_with(error, delivery)
             else:
-                log.warning("the result of entry %s was refused: %s", delivery.id, error)
+                log.warning("the result of %s was refused: %s", describe(self._start, delivery), error)
                 if self._tracing is not None:
                     self._tracing.fail(error)
                 self._settle(delivery, Action.FAIL, reason_of(error))

@@ -193,7 +193,7 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
     if field.message_type is common.EntryId.DESCRIPTOR:
         return to_id(value)
     if field.enum_type is common.References.DESCRIPTOR:
-        return References(value).value
+        return to_references(value)
     if field.message_type is not None:
         # Different settings have attributes with the same names.
         if not isinstance(value, getattr(_types, field.message_type.name)):
@@ -204,6 +204,13 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
     if field.type in (field.TYPE_UINT32, field.TYPE_UINT64) and not isinstance(value, SupportsIndex):
         raise invalid(option, f"{attribute_name(field)} must be an integer, not {type(value).__name__}")
     return to_bytes(value) if field.type == field.TYPE_BYTES else value
+
+
+def to_references(references: References | None) -> int:
+    try:
+        return common.REFERENCES_UNSPECIFIED if references is None else References(references).value
+    except ValueError:
+        raise invalid("references", f"must be {', '.join(map(str, References))} or None, not {references!r}") from None
 
 
 def to_capacity(capacity: Capacity) -> streams.Capacity:
@@ -244,6 +251,13 @@ def to_update(changes: Policy, remove: Iterable[str]) -> list[delivery.PolicyOpt
 
 def to_policy(policy: Policy) -> delivery.Policy:
     return delivery.Policy(**to_arguments(delivery.Policy.DESCRIPTOR.fields, policy))
+
+
+def to_queue(stream: str, group: str, delete_finished: bool, options: dict[str, Any]) -> delivery.DeclareQueueRequest:
+    if unknown := [name for name in options if name not in POLICY_OPTIONS]:
+        raise invalid(unknown[0], f"is not an option of a queue; these are delete_finished, {', '.join(POLICY_OPTIONS)}")
+    policy = to_policy(Policy(**options))
+    return delivery.DeclareQueueRequest(stream=stream, group=group, policy=policy, delete_finished=delete_finished)
 
 
 def to_schedule(
@@ -368,7 +382,7 @@ def from_value(field: Field, value: Any) -> Any:
     if isinstance(value, Message):
         return getattr(_types, value.DESCRIPTOR.name)(**from_message(value))
     if field.enum_type is common.References.DESCRIPTOR:
-        return next((known for known in References if known.value == value), References.KEEP)
+        return next((known for known in References if known.value == value), None)
     if is_duration(field):
         return value / 1000
     return from_bytes(value) if isinstance(value, bytes) else value

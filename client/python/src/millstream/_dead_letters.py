@@ -3,13 +3,14 @@
 from . import _convert as convert
 from ._base import ClientBase
 from ._errors import encoding
+from ._json import DEAD_LETTER_FIELDS
 from ._types import DeadLetter, Entry, EntryId, Ids, Redriven
 from .v1 import common_pb2 as common
 from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
 # The last fields of a dead letter.
-_ORIGIN = [f"dead-letter-{name}".encode() for name in ("stream", "id", "group", "consumer", "deliveries", "reason")]
+_ORIGIN = [name.encode() for name in DEAD_LETTER_FIELDS]
 
 
 def _to_dead_letter(entry: Entry) -> DeadLetter | None:
@@ -82,7 +83,7 @@ class DeadLetterCalls(ClientBase):
     async def cancel(self, stream: str, ids: Ids) -> int:
         """Cancels up to 10,000 jobs in all groups, by deleting their entries. Returns the number of those that existed.
 
-        A running handler sees `Delivery.cancelled`, and its result is not stored.
+        Their dead letters are deleted too. A running handler sees `Delivery.cancelled`, and its result is not stored.
         """
         with encoding():
             request = streams.DeleteEntriesRequest(stream=stream, ids=convert.to_ids("ids", ids))

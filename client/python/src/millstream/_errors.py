@@ -63,7 +63,10 @@ class NotFoundError(RefusedError):
 
 
 class AlreadyExistsError(RefusedError):
-    """The group exists, or the request key belongs to another request, or the idempotency key to another entry."""
+    """The group exists, or the request key belongs to another request, or the idempotency key to another entry.
+
+    With "first_id" in `metadata`, the batch was stored before.
+    """
 
 
 class ConflictError(RefusedError):
@@ -130,6 +133,11 @@ def refusal(message: str, reason: Reason, metadata: Mapping[str, str]) -> Refuse
 def invalid(field: str, problem: str) -> InvalidArgumentError:
     """Returns the error that a node gives for an invalid field."""
     return InvalidArgumentError(f"{field}: {problem}", Reason.INVALID_ARGUMENT, {"field": field, "problem": problem})
+
+
+def is_interrupt(exception: tuple[object, ...]) -> bool:
+    """Tells whether a cancellation, KeyboardInterrupt or SystemExit ends a `with` block. No other error may replace it."""
+    return any(isinstance(it, BaseException) and not isinstance(it, Exception) for it in exception)
 
 
 @contextmanager

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from . import _convert as convert
 from ._base import ClientBase
-from ._batch import Result, from_result, to_names
+from ._batch import Batch, from_result, to_names
 from ._errors import encoding, invalid
 from ._fields import to_value
 from ._types import Entry, EntryId, Value
@@ -39,7 +39,7 @@ class EventSourcingCalls(ClientBase):
         return await self._entries(request, count)
 
     async def erase_key(self, stream: str, key: Value) -> int:
-        """Deletes all entries with this value in the key field, and returns their number.
+        """Deletes the entries with this key, also retries, dead letters and scheduled ones. Returns their number.
 
         Each 1,000 entries are one command, so an error can leave a part of them deleted.
         """
@@ -52,12 +52,14 @@ class EventSourcingCalls(ClientBase):
             if not response.more:
                 return erased
 
-    async def commit(self, batch: Result, *, key: str | None = None) -> list[EntryId | int | bool]:
+    async def commit(self, batch: Batch, *, key: str | None = None) -> list[EntryId | int | bool]:
         """Applies a batch, and returns one result for each operation. `key` is a request key, as in `append`.
 
         Raises ConflictError if a condition does not hold. In a refusal, `metadata["operation"]` is the index of its cause.
+        If an append with a condition repeats an idempotency key, the batch was stored before. Its other writes are then not
+        repeated: this raises AlreadyExistsError with the id of that append as `metadata["first_id"]`.
         """
-        if not isinstance(batch, Result):
+        if not isinstance(batch, Batch):
             raise invalid("batch", "must be a Batch")
         request = batches.BatchRequest(operations=batch.operations, guards=batch.guards)
         if key is not None:

@@ -35,6 +35,8 @@ _INCONCLUSIVE = {
 }
 # How nodes refuse a feature of a later version. A node ignores unknown fields, so the request looks incomplete to it.
 _TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1")
+_UPGRADE = "if a node is older than this library, upgrade all nodes first"
+_SECONDS = {"ms": 0.001, "s": 1, "days": 86_400}
 # gRPC reports the HTTP status of a proxy only in its text.
 _TOO_LARGE = re.compile(r"header with status: 413\b")
 
@@ -42,6 +44,19 @@ _TOO_LARGE = re.compile(r"header with status: 413\b")
 def needs_newer_nodes(error: Exception) -> bool:
     """Tells whether a refusal suggests that a node is older than this library."""
     return any(text in str(error) for text in _TOO_OLD)
+
+
+def _in_our_terms(message: str, field: str) -> str:
+    """Replaces the path of a field in a request, such as `policy.lease_ms`, by the option, and its unit by seconds."""
+    before, found, problem = message.partition(field) if field else (message, "", "")
+    if not found:
+        return message
+    option = re.sub(r"\bunix_ms$", "at", field.removeprefix("policy."))
+    if unit := re.search(r"_(ms|s)$", option):
+        option = option[: unit.start()]
+        if bound := re.search(r"(?:limit of|at least|at most) (\d+)(?: (ms|s|days))?$", problem):
+            problem = f"{problem[: bound.start(1)]}{int(bound[1]) * _SECONDS[bound[2] or unit[1]]:.12g} s"
+    return before + option + problem
 
 
 class Failure(Exception):
@@ -71,15 +86,17 @@ class Failure(Exception):
             super().__init__(f"{address}: {code.name}: {details}")
             self.retryable = code not in _NOT_EXECUTED
             self.no_side_effects = not self.retryable or self.not_connected
+            if code is grpc.StatusCode.UNIMPLEMENTED:
+                self.add_hint(_UPGRADE)
         else:
-            super().__init__(details)
+            super().__init__(_in_our_terms(details, self.metadata.get("field", "")))
             options: Any = (
                 errors_pb2.DESCRIPTOR.enum_types_by_name["ErrorReason"].values_by_number[self.reason.value].GetOptions()
             )
             traits = options.Extensions[errors_pb2.traits]
             self.retryable, self.no_side_effects = traits.retryable, traits.no_side_effects
             if needs_newer_nodes(self):
-                self.add_hint("if a node is older than this library, upgrade all nodes first")
+                self.add_hint(_UPGRADE)
 
     def add_hint(self, hint: str) -> None:
         """Appends a next step to the message."""

@@ -114,7 +114,7 @@ class Options:
             match = _ADDRESS.fullmatch(endpoint.strip()) if isinstance(endpoint, str) else None
             if not match or not 0 < int(match[2] or DEFAULT_PORT) < 65536:
                 # The text is not repeated, because a URL can contain a password.
-                raise invalid("endpoints", f"number {number} is not host or host:port")
+                raise invalid("endpoints", f"number {number} {_problem_of(endpoint)}")
             addresses.append(f"{match[1]}:{match[2] or DEFAULT_PORT}")
         return list(dict.fromkeys(addresses))
 
@@ -126,6 +126,17 @@ class Options:
         if self.password is None or self.tls is not None or _is_local(address):
             return True
         return all(endpoint.strip().startswith("http://") for endpoint in self._listed())
+
+
+def _problem_of(endpoint: object) -> str:
+    match str(endpoint).strip().lower().partition("://"):
+        case ("redis" | "rediss" | "valkey" | "valkeys", "://", _):
+            return f"is a URL for Redis clients: write host:port with the node's gRPC port, by default {DEFAULT_PORT}"
+        case ("https", "://", _):
+            return "is a URL: write host:port, and set Options(tls=Tls(ca=...))"
+        case (_, "://", _):
+            return f"is a URL: write only host:port with the node's gRPC port, by default {DEFAULT_PORT}"
+    return "is not host or host:port"
 
 
 def _is_local(address: str) -> bool:

@@ -13,7 +13,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 
 from . import _convert as convert
-from ._calls import Calls
+from ._calls import ANSWER_SECONDS, Calls
 from ._client import AsyncClient
 from ._errors import (
     ClosedError,
@@ -23,6 +23,7 @@ from ._errors import (
     StreamFullError,
     UnavailableError,
     encoding,
+    is_interrupt,
     refusal,
 )
 from ._failure import pauses
@@ -87,7 +88,7 @@ class AsyncProducer:
     One batch is in progress at a time, and the entries that arrive meanwhile form the next one. A failed entry does not stop the
     later ones. The user needs the permissions `xadd` and `multi`.
 
-    While the stream is full, the entries wait without a time limit. Closing the client ends that wait. If a cancellation,
+    While the stream is full, the entries wait without a time limit. If the client is closed, or a cancellation,
     KeyboardInterrupt or SystemExit ends the `with` block, they wait for `timeout`, and then fail with StreamFullError.
     """
 
@@ -102,9 +103,10 @@ class AsyncProducer:
         # In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an
         # abandoned batch, which would break the order.
         self._calls = Calls(client._transport)
-        self._tracing = client._tracing
+        self._client, self._tracing = client, client._tracing
         self._closed = False
-        self._room_deadline = math.inf
+        # When the wait for room ends, and when all calls end.
+        self._room_deadline = self._deadline = math.inf
         self._start_empty()
 
     def _start_empty(self) -> None:
@@ -130,14 +132,13 @@ class AsyncProducer:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        if not any(isinstance(it, BaseException) and not isinstance(it, Exception) for it in exception):
+        if not is_interrupt(exception):
             await self.close()
             return
         self._room_deadline = time.monotonic() + self._timeout
         try:
             await self.close()
         except Exception as error:
-            # Raising it would replace the cancellation or the interrupt.
             log.warning("the interrupted producer of the stream %r has failed entries: %s", self._stream, error)
 
     async def send(self, fields: Fields, *, key: str | None = None) -> asyncio.Future[EntryId]:
@@ -161,7 +162,7 @@ class AsyncProducer:
         # Lets the futures of `send` receive their results.
         await asyncio.sleep(0)
         error, self._first_error = self._first_error, None
-        self._unconfirmed.count = self._accepted - self._finished
+        self._set_unconfirmed(self._accepted - self._finished)
         if error is not None:
             raise error
 
@@ -173,6 +174,23 @@ class AsyncProducer:
         finally:
             if self._finished == self._accepted:
                 await self._calls.close(self._timeout)
+
+    async def _close_in_time(self) -> None:
+        """Closes the producer for its client, which must not wait without end."""
+        self._deadline = min(self._deadline, time.monotonic() + self._timeout)
+        # An attempt without time for its answer would have an unknown outcome.
+        self._room_deadline = min(self._room_deadline, self._deadline - min(ANSWER_SECONDS, self._timeout / 2))
+        await self.close()
+
+    def _time_limit(self) -> float:
+        return min(self._timeout, self._deadline - time.monotonic())
+
+    def _set_unconfirmed(self, count: int) -> None:
+        self._unconfirmed.count = count
+        if count:
+            self._client._producers.add(self)
+        else:
+            self._client._producers.discard(self)
 
     async def _enqueue(self, fields: Fields, key: str | None) -> Future[EntryId]:
         if self._closed:
@@ -194,19 +212,26 @@ class AsyncProducer:
         async with self._admission:
             while not self._has_room(queued.size):
                 await self._wait_for_progress()
+            if self._client._closing:
+                raise ClosedError("the client is closed")
             self._queue.append(queued)
             self._accepted += 1
-            self._unconfirmed.count += 1
+            self._set_unconfirmed(self._unconfirmed.count + 1)
             self._bytes += queued.size
+        self._start_sender()
+        return queued.result
+
+    def _start_sender(self) -> None:
         if self._sender is None or self._sender.done():
             self._sender = asyncio.create_task(self._send_all())
-        return queued.result
 
     def _has_room(self, size: int) -> bool:
         entries = self._accepted - self._finished
         return entries == 0 or (entries < self._max_entries and self._bytes + size <= self._max_bytes)
 
     async def _wait_for_progress(self) -> None:
+        # When `asyncio.run` ends or is interrupted, it cancels all tasks.
+        self._start_sender()
         self._progress.clear()
         await self._progress.wait()
 
@@ -214,7 +239,12 @@ class AsyncProducer:
         limit, delays, has_warned = BATCH_ENTRIES_MAX, pauses(), False
         while self._queue:
             batch = self._take_batch(limit)
-            refused = await self._send_batch(batch)
+            try:
+                refused = await self._send_batch(batch)
+            except asyncio.CancelledError:
+                rest = [queued for queued in batch if not queued.result.done()]
+                self._finish(rest, [OutcomeUnknownError("the task of the producer was cancelled during a call")] * len(rest))
+                raise
             finished = len(batch) - len(refused)
             if finished:
                 delays = pauses()
@@ -222,17 +252,18 @@ class AsyncProducer:
             limit = max(1, finished) if refused else min(2 * limit, BATCH_ENTRIES_MAX)
             if refused:
                 self._queue.extendleft(reversed(refused))
-                if self._room_deadline <= time.monotonic():
+                pause = next(delays)
+                if self._room_deadline <= time.monotonic() + pause:
                     rest = list(self._queue)
                     self._queue.clear()
-                    message = "the stream stayed full after an interrupt"
+                    message = f"the stream {self._stream!r} stayed full for the timeout of the closing producer"
                     full = StreamFullError(message, Reason.STREAM_FULL, {"stream": self._stream})
                     self._finish(rest, [full] * len(rest))
                     return
                 if not has_warned:
                     log.warning("the stream %r is full; the producer waits", self._stream)
                     has_warned = True
-                await asyncio.sleep(next(delays))
+                await asyncio.sleep(pause)
 
     def _take_batch(self, limit: int) -> list[_Queued]:
         batch = [self._queue.popleft()]
@@ -260,7 +291,7 @@ class AsyncProducer:
     def _finish(self, entries: list[_Queued], outcomes: list[EntryId | Exception]) -> None:
         for queued, outcome in zip(entries, outcomes, strict=True):
             if isinstance(outcome, EntryId):
-                self._unconfirmed.count -= 1
+                self._set_unconfirmed(self._unconfirmed.count - 1)
                 queued.result.set_result(outcome)
             else:
                 queued.result.set_exception(outcome)
@@ -272,7 +303,7 @@ class AsyncProducer:
     async def _append_with_key(self, queued: _Queued) -> list[EntryId | Exception]:
         """Returns the outcome, or none if the stream is full."""
         try:
-            response = await self._calls.call_unless_full(queued.operation.append, streams.AppendResponse, self._timeout)
+            response = await self._calls.call_unless_full(queued.operation.append, streams.AppendResponse, self._time_limit())
         except StreamFullError:
             return []
         except Exception as error:
@@ -284,7 +315,7 @@ class AsyncProducer:
         operations = [queued.operation for queued in batch]
         request = batches.BatchRequest(operations=operations, mode=batches.BATCH_MODE_CONTINUE_ON_ERROR)
         try:
-            response = await self._calls.call(request, batches.BatchResponse, self._timeout)
+            response = await self._calls.call(request, batches.BatchResponse, self._time_limit())
         except InvalidArgumentError as error:
             if len(batch) == 1:
                 return [error]
@@ -304,8 +335,8 @@ class AsyncProducer:
 def _parts(batch: list[_Queued]) -> Iterator[list[_Queued]]:
     """Splits a batch into calls. A request key covers a whole call, and a repeated entry would have other neighbours.
 
-    The idempotency keys of the stream would fit into a batch. But by default it keeps only 100, so that it recognises no entry
-    of a longer sequence that is repeated.
+    The idempotency keys of the stream would fit into a batch. But by default it keeps them for a shorter time, and at most
+    10,000, so that it recognises no entry of a longer sequence that is repeated.
     """
     for key, entries in itertools.groupby(batch, _Queued.key):
         if key:

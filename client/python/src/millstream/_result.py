@@ -6,15 +6,20 @@ import logging
 from contextlib import nullcontext
 
 from . import _convert as convert
-from ._batch import Result
+from ._batch import Batch
 from ._client import AsyncClient
-from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError, invalid
+from ._errors import AlreadyExistsError, ConflictError, OutcomeUnknownError, Reason, UnavailableError, invalid
 from ._failure import pauses
 from ._types import Action, Delivery, Settlement
 from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
 from .v1.delivery_service_pb2 import ConsumeStart, SettleRequest
 
 log = logging.getLogger("millstream")
+
+
+def describe(start: ConsumeStart, delivery: Delivery) -> str:
+    """Names an entry in the log. A process can have many consumers, and ids are unique only in one stream."""
+    return f"entry {delivery.id} (stream {start.stream!r}, group {start.group!r})"
 
 
 def _is_result(value: object) -> bool:
@@ -25,15 +30,17 @@ def problem_of(value: object) -> str | None:
     """Tells why an acknowledgement would lose the work in the value that a handler has returned, if it would."""
     if inspect.isgenerator(value) or inspect.isasyncgen(value):
         return "returned a generator, whose body would never run"
-    if _is_result(value) and not isinstance(value, Result):
-        return "returned a Result of another copy of the package"
+    if _is_result(value) and not isinstance(value, Batch):
+        return "returned a Batch of another copy of the package"
     if isinstance(value, list | tuple | set) and any(map(_is_result, value)):
-        return "returned a collection of results; add all entries to one Result"
+        return "returned a collection of batches; add all operations to one Batch"
     return None
 
 
-async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result, stopping: asyncio.Event) -> None:
-    """Retries until the result is stored or the consumer has lost the delivery.
+async def store(
+    client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Batch, stopping: asyncio.Event
+) -> Action | None:
+    """Retries until the result is stored or the consumer has lost the delivery. Returns the settlement that is still needed.
 
     Raises RefusedError or ClosedError, and UnavailableError only if there is no room and `stopping` is set.
     """
@@ -45,28 +52,34 @@ async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, re
     # The settlement is last, so that an error has the index that the operation has in the result.
     request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
     with nullcontext() if client._tracing is None else client._tracing.produce("send", request):
-        await _repeat(client, request, delivery, stopping)
+        return await _repeat(client, request, describe(start, delivery), stopping)
 
 
-async def _repeat(client: AsyncClient, request: BatchRequest, delivery: Delivery, stopping: asyncio.Event) -> None:
-    has_warned = False
-    for pause in pauses():
+async def _repeat(client: AsyncClient, request: BatchRequest, entry: str, stopping: asyncio.Event) -> Action | None:
+    has_warned, delays = False, pauses()
+    while True:
         try:
             await client._calls.call_unless_full(request, BatchResponse, client.options.timeout)
-            return
+            return None
+        except AlreadyExistsError as duplicate:
+            if "first_id" not in duplicate.metadata:
+                raise
+            log.info("the result of %s was stored before", entry)
+            return Action.ACK
         except ConflictError as conflict:
             # Only the settlement names an entry. Any other condition is the handler's, which then decides again.
             if "id" not in conflict.metadata:
                 raise
-            log.warning("entry %s was settled before, or its lease is lost; this attempt stored no result", delivery.id)
-            return
+            log.warning("%s was settled before, or its lease is lost; this attempt stored no result", entry)
+            # After a move of the group, the entry holds its ordering key until the old delivery ends.
+            return Action.RELEASE
         except (UnavailableError, OutcomeUnknownError) as error:
             if error.reason not in (Reason.STREAM_FULL, Reason.OVERLOADED) or isinstance(error, OutcomeUnknownError):
                 # Only one batch with the token can succeed.
-                log.warning("repeating the result of entry %s after: %s", delivery.id, error)
+                log.warning("repeating the result of %s after: %s", entry, error)
             elif stopping.is_set():
                 raise
             elif not has_warned:
-                log.warning("the result of entry %s waits: %s", delivery.id, error)
+                log.warning("the result of %s waits: %s", entry, error)
                 has_warned = True
-        await asyncio.sleep(pause)
+        await asyncio.sleep(next(delays))

@@ -68,7 +68,7 @@ class Tracing:
     @contextmanager
     def process(self, start: ConsumeStart, delivery: Delivery) -> Iterator[None]:
         """The span of a delivery. It continues the trace of the entry."""
-        carrier = {name: (delivery.get(name) or b"").decode(errors="replace") for name in ("traceparent", "tracestate")}
+        carrier = {name: (delivery._bytes(name) or b"").decode(errors="replace") for name in ("traceparent", "tracestate")}
         parent = _PROPAGATOR.extract(carrier, context.Context())
         producer = trace.get_current_span(parent).get_span_context()
         attributes = _attributes("process") | {

@@ -19,6 +19,7 @@ import grpc
 from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
 from ._options import DEFAULT_TIMEOUT, Options, PasswordFromFile, Tls, read_text
+from ._port import Port
 from ._process import current_process, keep
 from ._proxy import is_loopback, proxy_for
 from ._watch import TICK_SECONDS, Watch
@@ -150,6 +151,7 @@ class Transport:
         self._user, self._password = options.user, options.password
         self._metadata = _login(self._user, self._password)
         self._connections: dict[str, _Connection] = {}
+        self._ports: dict[str, Port] = {}
         self._process = current_process()
         self._closed = False
         self._allows_overtime = options.timeout == DEFAULT_TIMEOUT
@@ -223,9 +225,11 @@ class Transport:
         if failure.reason is Reason.UNSPECIFIED and failure.retryable:
             if proxy := proxy_for(connection.address):
                 failure.add_hint(f"the connection uses the proxy {proxy}, unless no_proxy names the host")
-            # A port with TLS accepts the connection, and then closes it.
-            elif self._tls is None and failure.not_connected and "Connection refused" not in str(failure):
-                failure.add_hint("if the cluster uses TLS, set Options(tls=Tls(ca=...))")
+            elif failure.not_connected and "Connection refused" not in str(failure):
+                if connection.address not in self._ports:
+                    self._ports[connection.address] = Port(connection.address)
+                if hint := self._ports[connection.address].hint(self._tls is not None, str(failure)):
+                    failure.add_hint(hint)
             if self._tls_problem is not None:
                 failure.add_hint(self._tls_problem)
             # Only a new channel uses renewed certificates. Older versions of grpcio also advance a reconnection only while a

@@ -60,27 +60,32 @@ class Entry:
     id: EntryId
     fields: tuple[tuple[bytes, bytes], ...]
 
-    def get(self, name: str | bytes) -> bytes | None:
-        """Returns the bytes of the first field with this name, or None. They equal no text; `entry[name]` is text."""
+    def _bytes(self, name: str | bytes) -> bytes | None:
         wanted = name.encode() if isinstance(name, str) else name
         return next((value for key, value in self.fields if key == wanted), None)
 
+    def get(self, name: str | bytes) -> str | None:
+        """Returns `entry[name]`, or None if there is no such field."""
+        value = self._bytes(name)
+        return None if value is None else value.decode()
+
     def text(self, name: str | bytes) -> str:
-        """Returns the value of the first field with this name. Raises KeyError or UnicodeDecodeError."""
+        """Returns the value of the first field with this name. Raises KeyError or UnicodeDecodeError; `fields` has the bytes."""
         value = self.get(name)
         if value is None:
             raise KeyError(name)
-        return value.decode()
+        return value
 
     __getitem__ = text
 
     def __contains__(self, name: str | bytes) -> bool:
-        return self.get(name) is not None
+        return self._bytes(name) is not None
 
     def decode(self, wanted: type[T]) -> T:
-        """Returns the dataclass, pydantic model or dict that one of our libraries has stored.
+        """Returns the dataclass, pydantic model or dict with these fields. Raises DecodeError if they do not fit.
 
-        Raises DecodeError if it does not fit. The fields of other entries count as strings.
+        A plain field, as a Redis client writes it, is read as JSON if its type accepts no text. The fields that the server adds
+        to ticks and dead letters are left out.
         """
         try:
             return cast(T, _json.decode(self.fields, wanted))
@@ -441,7 +446,7 @@ class Retention:
     """Maximum age, at least 1 ms, by the millisecond part of the entry's id. None: no limit. In seconds."""
     max_bytes: int | None = None
     """Maximum size in bytes, as in StreamInfo.size. None: no limit."""
-    references: References = References.KEEP
+    references: References | None = None
     """What happens to the groups' references. By default, entries that a group still needs are spared, and a stream
     without groups is trimmed to its limits. ACKED also keeps all entries until the stream has a group. KEEP and DELETE
     delete unfinished entries too."""

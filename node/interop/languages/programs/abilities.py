@@ -157,10 +157,10 @@ def read_json():
 
 def trimmed_tail():
     try:
-        next(client.tail(stream, "1-0", report_trims=True))
+        next(client.tail(stream, "1-0"))
     except TrimmedError as error:
         say("trimmed", error.trimmed_id)
-        for entry in itertools.islice(client.tail(stream, error.trimmed_id, report_trims=True), 2):
+        for entry in itertools.islice(client.tail(stream, error.trimmed_id), 2):
             say(entry.id)
 
 

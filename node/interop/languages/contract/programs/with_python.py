@@ -4,14 +4,14 @@ import dataclasses
 import sys
 
 from jobs import perform
-from millstream import Client, Consumer, Options, Policy, Producer, Result
+from millstream import Batch, Client, Consumer, Options, Policy, Producer
 
 
 def handle(delivery):
     def store(stream, name):
-        return Result().append(stream, {"job": name})
+        return Batch().append(stream, {"job": name})
 
-    return perform(delivery.text("job"), delivery.delivery_count, delivery.get("body") or b"", store, lambda: delivery.cancelled)
+    return perform(delivery.text("job"), delivery.delivery_count, delivery.get("body") or "", store, lambda: delivery.cancelled)
 
 
 def connect(timeout):
@@ -38,7 +38,7 @@ def send(stream, count, size, timeout):
 def read(stream, timeout):
     with connect(timeout) as client:
         for entry in client.range(stream):
-            print(len(entry.get("body")))
+            print(len(entry["body"]))
 
 
 def policy(stream):
