@@ -8,7 +8,7 @@ from typing import Annotated
 from fastapi import FastAPI, Header, HTTPException, Path, Request
 from fastapi.responses import FileResponse, JSONResponse
 from fastapi.sse import EventSourceResponse, ServerSentEvent
-from millstream import AsyncClient, Batch, ConflictError, Options, OutcomeUnknownError, UnavailableError
+from millstream import AsyncClient, Batch, ConflictError, DecodeError, Options, OutcomeUnknownError, UnavailableError
 from shop import EVENTS, NIGHTS, TOTALS, Item, ItemAdded, provider
 
 ITEMS_MAX = 5
@@ -52,7 +52,7 @@ async def add_item(order: Order, item: Item, idempotency_key: Annotated[str, Hea
             return earlier
         if len(history) >= ITEMS_MAX:
             raise HTTPException(409, "the order is full")
-        event = ItemAdded(order=order, request=idempotency_key, position=len(history), **item.model_dump())
+        event = ItemAdded(order=order, request=idempotency_key, **item.model_dump())
         with suppress(ConflictError):
             await client.append(EVENTS, event, if_key_last_id=history[-1].id if history else "0-0")
             return event
@@ -73,8 +73,10 @@ async def rebuild() -> None:
 @app.get("/feed", response_class=EventSourceResponse)
 async def feed(last_event_id: EventId = "0-0") -> AsyncIterator[ServerSentEvent]:
     """Sends all events. A browser that connects again names the last one that it has."""
-    async for entry in client.tail(EVENTS, last_event_id):
-        yield ServerSentEvent(id=str(entry.id), data=entry.decode(ItemAdded))
+    # After an error, the browser would ask for the same events again and again, so trimmed and foreign ones are skipped.
+    async for entry in client.tail(EVENTS, last_event_id, report_trims=False):
+        with suppress(DecodeError):
+            yield ServerSentEvent(id=str(entry.id), data=entry.decode(ItemAdded))
 
 
 @app.get("/", include_in_schema=False)

@@ -11,7 +11,6 @@ EVENTS = "shop:events"
 TOTALS = "shop:totals"
 NIGHTS = "shop:nights"
 REPORTS = "shop:reports"
-DEAD_LETTERS = "shop:dead"
 
 
 class Item(BaseModel):
@@ -23,8 +22,6 @@ class ItemAdded(Item):
     order: str
     request: str
     """The Idempotency-Key of the request."""
-    position: int
-    """The number of earlier items in the order."""
 
 
 provider = TracerProvider()

@@ -1,19 +1,16 @@
 """The workers: `worker.py totals` keeps the total of each order, and `worker.py reports` has work each night."""
 
 import sys
-from dataclasses import replace
+from functools import partial
 
-from millstream import Backoff, Batch, Client, Consumer, Delivery, Options, Policy
-from shop import DEAD_LETTERS, EVENTS, NIGHTS, REPORTS, TOTALS, ItemAdded
-
-POLICY = Policy(lease=10, backoff=Backoff(1, 60), max_deliveries=5, dead_letter_stream=DEAD_LETTERS)
+from millstream import Batch, Client, Consumer, Delivery, Options, Policy
+from shop import EVENTS, NIGHTS, REPORTS, TOTALS, ItemAdded
 
 
 def add_to_total(client: Client, delivery: Delivery) -> Batch:
     """The ordering key lets only one handler work on an order, and the batch is stored with the acknowledgement."""
     event = delivery.decode(ItemAdded)
-    # A handler that runs during a rebuild can still store an old total, so the first item starts anew.
-    total = int(client.get_hash(TOTALS, [event.order]).get(event.order, 0)) if event.position else 0
+    total = int(client.get_hash(TOTALS, [event.order]).get(event.order, 0))
     return Batch().set_hash_fields(TOTALS, {event.order: total + event.cents})
 
 
@@ -22,13 +19,22 @@ def report(client: Client, _tick: Delivery) -> Batch:
     return Batch().append(REPORTS, {"orders": len(totals), "cents": sum(map(int, totals.values()))})
 
 
-GROUPS = {"totals": (EVENTS, add_to_total, replace(POLICY, ordering_key="order")), "reports": (NIGHTS, report, POLICY)}
+def totals(client: Client) -> Consumer:
+    # Unlike a queue, a projection must not give up on an event, so its deliveries have no limit.
+    client.create_group(EVENTS, "totals", exist_ok=True)
+    client.set_policy(EVENTS, "totals", Policy(lease=10, ordering_key="order"))
+    return Consumer(client, EVENTS, "totals", partial(add_to_total, client), concurrency=8, handler_timeout=60)
+
+
+def reports(client: Client) -> Consumer:
+    client.declare_queue(NIGHTS, "reports", delete_finished=True)
+    return Consumer(client, NIGHTS, "reports", partial(report, client), handler_timeout=60)
+
+
+WORKERS = {"totals": totals, "reports": reports}
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or (group := sys.argv[1]) not in GROUPS:
+    if len(sys.argv) != 2 or sys.argv[1] not in WORKERS:
         sys.exit("usage: worker.py totals|reports")
-    stream, handler, policy = GROUPS[group]
     with Client(Options.from_env(tracing=True)) as client:
-        client.create_group(stream, group, exist_ok=True)
-        client.set_policy(stream, group, policy)
-        Consumer(client, stream, group, lambda delivery: handler(client, delivery), concurrency=8, handler_timeout=60).run()
+        WORKERS[sys.argv[1]](client).run()
