@@ -1,17 +1,16 @@
 //! A worker with retries and dead letters. It continues when a node fails, and finishes its jobs after Ctrl-C.
 //!
 //! ```text
-//! millstream group create jobs workers 0 --create-stream
-//! millstream policy set jobs workers --lease 30s --min-backoff 1s --max-deliveries 5 --dead-letter-stream '{jobs}:dead'
 //! cargo run -p millstream-client --example worker
 //! millstream append jobs task=boil
 //! ```
 
-use millstream_client::{Client, ClientOptions, Consumer, Delivery, Failure};
+use millstream_client::{Client, ClientOptions, Consumer, Delivery, Failure, Queue};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(ClientOptions::default())?;
+    client.declare_queue(Queue::new("jobs", "workers")).await?;
     let consumer = Consumer::new(&client, "jobs", "workers", "worker-1").concurrency(8);
     consumer.run_until(tokio::signal::ctrl_c(), work).await?;
     Ok(())

@@ -15,6 +15,7 @@ use crate::call::message::Request;
 use crate::call::retry;
 use crate::call::session::Lane;
 use crate::login;
+use crate::producer::Producers;
 use crate::transport::clear_text;
 use crate::transport::endpoints::Endpoints;
 use crate::transport::pool::Pool;
@@ -110,6 +111,7 @@ pub(crate) struct Shared {
     /// For calls that wait for entries. They would keep the window of the other session from advancing.
     pub(crate) waiting: Lane,
     pub(crate) random: Random,
+    pub(crate) producers: Producers,
     /// A write of a handle [that fails if held](Client::failing_if_held) has succeeded.
     pub(crate) has_written: AtomicBool,
 }
@@ -127,6 +129,7 @@ impl Client {
             quick: Lane::default(),
             waiting: Lane::default(),
             random,
+            producers: Producers::default(),
             has_written: AtomicBool::new(false),
         };
         Ok(Self {
@@ -279,9 +282,19 @@ impl Client {
         Ok(self.call(request).await?.value())
     }
 
-    /// Closes the sessions of this client and its clones, which otherwise use memory of the cluster until they expire.
-    /// Later calls open new sessions; concurrent calls may fail.
+    /// Stores what the [producers](crate::Producer) of this client and its clones have queued. Then it closes the sessions, which
+    /// otherwise use memory of the cluster until they expire. Later calls open new sessions; concurrent calls may fail.
+    ///
+    /// # Errors
+    ///
+    /// The first error of a producer's entry that no flush has reported, or [`Error::OutcomeUnknown`] if entries still wait after the
+    /// [deadline](ClientOptions::deadline).
     pub async fn close(&self) -> Result<(), Error> {
+        let stored = self.shared.producers.flush(Instant::now() + self.deadline).await;
+        stored.and(self.close_sessions().await)
+    }
+
+    async fn close_sessions(&self) -> Result<(), Error> {
         let deadline = Instant::now() + self.deadline;
         for lane in [&self.shared.quick, &self.shared.waiting] {
             for session_id in lane.take() {

@@ -55,7 +55,7 @@ pub enum Error {
         /// `field` names the limit that was reached, and `limit` is its value.
         metadata: BTreeMap<String, String>,
     },
-    /// A [tail](crate::Tail::report_trims) has missed entries, because they were trimmed.
+    /// A [tail](crate::Tail) has missed entries, because they were trimmed.
     #[non_exhaustive]
     Trimmed {
         /// No later entry is missing, so another tail can continue after this id.
@@ -126,4 +126,42 @@ impl fmt::Display for Error {
 
 fn name(reason: ErrorReason) -> &'static str {
     reasons::traits(reason).map_or("UNSPECIFIED", |traits| traits.name)
+}
+
+/// A node's message about a field of a request, with the name that the field has in this library: `lease` for `policy.lease_ms`.
+pub(crate) fn with_option_name(message: &str, metadata: &BTreeMap<String, String>) -> String {
+    let Some((field, problem)) = metadata.get("field").and_then(|field| Some((field, message.strip_prefix(field)?)))
+    else {
+        return message.to_owned();
+    };
+    let (name, unit) = match field.rsplit_once('_') {
+        // A point in time is a number in this library too.
+        Some((name, unit @ ("ms" | "s"))) if !name.ends_with("unix") => (name, Some(unit)),
+        _ => (field.as_str(), None),
+    };
+    let name = name.strip_prefix("policy.").unwrap_or(name);
+    match unit.filter(|_| problem.ends_with(|last: char| last.is_ascii_digit())) {
+        Some(unit) => format!("{name}{problem} {unit}"),
+        None => format!("{name}{problem}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_names_the_option_of_the_library_with_its_unit() {
+        for (field, problem, expected) in [
+            ("policy.lease_ms", " exceeds the limit of 30 days", "lease exceeds the limit of 30 days"),
+            ("policy.backoff.min_ms", ": must be at least 1", "backoff.min: must be at least 1 ms"),
+            ("idempotency_duration_s", ": must be at least 1", "idempotency_duration: must be at least 1 s"),
+            ("policy.max_deliveries", ": must be at least 1", "max_deliveries: must be at least 1"),
+            ("unix_ms", ": is before 1973", "unix_ms: is before 1973"),
+        ] {
+            let metadata = BTreeMap::from([("field".to_owned(), field.to_owned())]);
+            assert_eq!(with_option_name(&format!("{field}{problem}"), &metadata), expected);
+            assert_eq!(with_option_name("the stream is full", &metadata), "the stream is full");
+        }
+    }
 }

@@ -12,7 +12,7 @@
 //! A session costs one command to open, one to close ([`Client::close`]), and a few bytes of replicated state for each
 //! call in flight.
 //!
-//! A [`Consumer`] runs a handler for each entry of a group that has a [`Policy`], and a [`Producer`] appends entries in
+//! A [`Consumer`] runs a handler for each entry of a [`Queue`], and a [`Producer`] appends entries in
 //! batches. Both continue when a node fails.
 //!
 //! [`ClientOptions::with_user`] and `TlsConnector` (feature `tls`) are for clusters with users and encryption. The feature `json`
@@ -80,6 +80,7 @@ pub use requests::groups::*;
 pub use requests::pending::*;
 pub use requests::policies::*;
 pub use requests::policy_options::*;
+pub use requests::queues::*;
 pub use requests::reads::*;
 pub use requests::scheduled::*;
 pub use requests::schedules::*;

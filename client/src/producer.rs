@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::call::backoff::Backoff;
 use crate::call::session::Lane;
+use crate::lock::Mutex;
 use crate::types::Response;
 use crate::{Append, Appended, Batch, BatchMode, Client, Error, ErrorReason, OperationResult, Rpc};
 
@@ -46,7 +47,7 @@ const BATCH_BYTES_MAX: usize = 512 << 10;
 /// # }
 /// ```
 ///
-/// A producer that is dropped sends its buffer in the background, as long as the runtime lives.
+/// A producer that is dropped sends its buffer in the background. [`Client::close`] waits for all producers of the client.
 #[derive(Debug)]
 pub struct Producer {
     /// `space` bounds the entries in it.
@@ -75,6 +76,10 @@ impl Future for PendingAppend {
 enum Item {
     Entry(Buffered),
     Flush(oneshot::Sender<Result<(), Error>>),
+    /// A flush by the client. The producer's next flush still reports the error.
+    ClientClosing(oneshot::Sender<Result<(), Error>>),
+    /// No entry follows.
+    End,
 }
 
 struct Buffered {
@@ -99,6 +104,7 @@ impl Producer {
     pub fn with_buffer(client: &Client, bytes: u32) -> Self {
         let buffer_bytes = bytes.clamp(1, u32::try_from(Semaphore::MAX_PERMITS).unwrap_or(u32::MAX));
         let (queue, items) = mpsc::unbounded_channel();
+        client.shared.producers.add(queue.clone());
         let batcher = Batcher { client: client.clone(), lane: Lane::default(), first_error: None };
         let space = Arc::new(Semaphore::new(buffer_bytes as usize));
         Self {
@@ -140,12 +146,52 @@ impl Producer {
     }
 
     /// [Flushes](Self::flush) the buffer, and closes the producer's session.
-    pub async fn close(self) -> Result<(), Error> {
+    pub async fn close(mut self) -> Result<(), Error> {
         let flushed = self.flush().await;
-        drop(self.queue);
+        let _ = self.queue.send(Item::End);
         // The results of all entries are known.
-        let _ = self.task.await;
+        let _ = (&mut self.task).await;
         flushed
+    }
+}
+
+impl Drop for Producer {
+    fn drop(&mut self) {
+        let _ = self.queue.send(Item::End);
+    }
+}
+
+/// The producers of a client and its clones.
+#[derive(Default)]
+pub(crate) struct Producers {
+    queues: Mutex<Vec<mpsc::UnboundedSender<Item>>>,
+    /// The first error that a dropped producer could not report.
+    unreported: Mutex<Option<Error>>,
+}
+
+impl Producers {
+    fn add(&self, queue: mpsc::UnboundedSender<Item>) {
+        let mut queues = self.queues.lock();
+        queues.retain(|queue| !queue.is_closed());
+        queues.push(queue);
+    }
+
+    /// Waits for the results of all entries sent so far, and returns the first error that no flush has reported.
+    pub(crate) async fn flush(&self, deadline: Instant) -> Result<(), Error> {
+        let ask = |queue: &mpsc::UnboundedSender<Item>| {
+            let (result, flushed) = oneshot::channel();
+            queue.send(Item::ClientClosing(result)).ok().map(|()| flushed)
+        };
+        let answers: Vec<_> = self.queues.lock().iter().filter_map(ask).collect();
+        let mut outcome = Ok(());
+        for answer in answers {
+            let Ok(result) = tokio::time::timeout_at(deadline, answer).await else {
+                let message = "a producer has not stored all its entries within the deadline".to_owned();
+                return Err(Error::OutcomeUnknown { message });
+            };
+            outcome = outcome.and(result.unwrap_or_else(|_| Err(task_ended())));
+        }
+        outcome.and(self.unreported.lock().take().map_or(Ok(()), Err))
     }
 }
 
@@ -181,6 +227,13 @@ impl Batcher {
                         // After a cancelled flush, the next one reports the error.
                         let unreported = flushed.send(self.first_error.take().map_or(Ok(()), Err));
                         self.first_error = unreported.err().and_then(Result::err);
+                    }
+                    Item::ClientClosing(flushed) => drop(flushed.send(self.first_error.clone().map_or(Ok(()), Err))),
+                    Item::End => {
+                        if let Some(error) = self.first_error.take() {
+                            self.client.shared.producers.unreported.lock().get_or_insert(error);
+                        }
+                        items.close();
                     }
                 }
             }

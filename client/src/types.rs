@@ -61,8 +61,11 @@ impl From<Freshness> for pb::ReadOptions {
 /// entries that are pending or not delivered yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum References {
-    /// Keep them: the entry stays pending without being in the stream (KEEPREF).
+    /// Not named. A [`Retention`](crate::Retention) then keeps its present references, and a new one spares the entries that a group
+    /// still needs. In a trim or a deletion, this is `Keep`.
     #[default]
+    Unspecified,
+    /// Keep them: the entry stays pending without being in the stream (KEEPREF).
     Keep,
     /// Remove them: the entry is no longer pending in any group (DELREF).
     Delete,
@@ -83,6 +86,7 @@ impl References {
 impl From<References> for pb::References {
     fn from(references: References) -> Self {
         match references {
+            References::Unspecified => Self::Unspecified,
             References::Keep => Self::Keep,
             References::Delete => Self::Delete,
             References::Acked => Self::Acked,
@@ -93,7 +97,8 @@ impl From<References> for pb::References {
 impl From<pb::References> for References {
     fn from(references: pb::References) -> Self {
         match references {
-            pb::References::Unspecified | pb::References::Keep => Self::Keep,
+            pb::References::Unspecified => Self::Unspecified,
+            pb::References::Keep => Self::Keep,
             pb::References::Delete => Self::Delete,
             pb::References::Acked => Self::Acked,
         }

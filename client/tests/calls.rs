@@ -226,3 +226,19 @@ async fn a_status_report_has_the_fields_that_the_status_lacks() {
     let report = Client::connect(options).expect("valid").status_report("a:1").await.expect("answered");
     assert_eq!((report.status.node_id, report.members_of_other_clusters), (1, vec![2, 3]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_port_for_redis_clients_is_named() {
+    use tokio::io::AsyncWriteExt;
+
+    let redis = |_: String| async {
+        let (client, mut server) = tokio::io::duplex(1 << 16);
+        server.write_all(b"-ERR unknown command 'PRI'\r\n").await?;
+        tokio::spawn(async move { tokio::io::copy(&mut server, &mut tokio::io::sink()).await });
+        Ok(client)
+    };
+    let options = millstream_client::ClientOptions { connector: std::sync::Arc::new(redis), ..Default::default() };
+    let client = millstream_client::Client::connect(options).expect("valid");
+    let error = client.get_stream("s").await.expect_err("no node");
+    assert!(error.to_string().contains("this is a port for Redis clients"), "{error}");
+}

@@ -189,3 +189,40 @@ async fn a_result_must_not_acknowledge_its_own_entry() {
     assert!(cluster.consume_messages()[0].contains("own entry"));
     assert!(cluster.seen("batch").is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_result_releases_a_delivery_that_is_gone_and_acknowledges_repeated_work() {
+    for (refusal, settlement, expected) in [
+        (Step::Refuse(ErrorReason::GuardFailed, &[("id", "1-1")]), "Release 1", [0, 0, 0, 0, 1, 0]),
+        (Step::Refuse(ErrorReason::GuardFailed, &[("key_last_id", "1-1")]), "Fail 1", [0, 1, 0, 0, 0, 0]),
+        (Step::Refuse(ErrorReason::IdempotencyConflict, &[("first_id", "7-0")]), "Ack 1", [1, 0, 0, 0, 0, 0]),
+        (Step::Refuse(ErrorReason::IdempotencyConflict, &[("id", "7-0")]), "Fail 1", [0, 1, 0, 0, 0, 0]),
+    ] {
+        let cluster = Cluster::new(&["a:1"]);
+        cluster.provide(&["a"]);
+        cluster.script("a:1", "batch", [refusal.clone()]);
+        let client = cluster.client(&["a:1"]);
+        let consumer = consumer(&client);
+        let handler = move |delivery: Delivery| {
+            let client = client.clone();
+            async move {
+                let results = Batch::new().add(Append::to("results").field("n", "1"));
+                delivery.ack_with(&client, results).await.map(drop).map_err(Failure::retry)
+            }
+        };
+        assert_eq!(counts(consumer.run_until(sleep(LEASE), handler).await), expected, "{refusal:?}");
+        assert!(cluster.consume_messages()[0].starts_with(settlement), "{refusal:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_group_or_lease_recommends_a_declaration() {
+    for (reason, metadata) in
+        [(ErrorReason::GroupNotFound, &[][..]), (ErrorReason::InvalidArgument, &[("field", "group")])]
+    {
+        let cluster = Cluster::new(&["a:1"]);
+        cluster.script("a:1", "consume", [Step::Refuse(reason, metadata)]);
+        let error = consumer(&cluster.client(&["a:1"])).run(async |_| Ok(())).await.expect_err("refused");
+        assert!(error.to_string().contains("client.declare_queue("), "{error}");
+    }
+}

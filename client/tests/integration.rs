@@ -8,3 +8,4 @@ mod policies;
 mod producer;
 mod retries;
 mod support;
+mod tail;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use millstream_client::{EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, RateLimit, Schedule, proto as pb};
+use millstream_client::{
+    EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, Queue, RateLimit, Schedule, proto as pb,
+};
 
 use crate::support::Cluster;
 
@@ -60,4 +62,17 @@ async fn a_scheduled_entry_has_a_key_and_is_appended_early() {
     assert!(scheduled.duplicate);
     assert!(cluster.delivery_requests()[1].contains(r#"producer_id: b"p", key_choice: Some(Key(b"k"))"#));
     assert_eq!(client.run_scheduled("s", [scheduled.ticket]).await.expect("appended").ids, [EntryId::new(2, 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_declaration_sends_only_what_was_named() {
+    let cluster = Cluster::new(&["a:1"]);
+    let client = cluster.client(&["a:1"]);
+    assert_eq!(client.declare_queue(Queue::new("s", "g")).await, Ok(true));
+    assert!(cluster.delivery_requests()[0].contains("policy: None, delete_finished: false"));
+    let no_pause = Policy::new().backoff(Duration::ZERO, Duration::ZERO);
+    client.declare_queue(Queue::new("s", "g").policy(no_pause).delete_finished()).await.expect("declared");
+    let sent = pb::Policy { backoff: Some(pb::Backoff::default()), ..Default::default() };
+    assert_eq!(cluster.policy_request().0, Some(sent));
+    assert!(cluster.delivery_requests()[1].contains("delete_finished: true"));
 }

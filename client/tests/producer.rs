@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_client::{Append, Error, Producer};
+use millstream_client::{Append, Error, ErrorReason, Producer};
 use tokio::time::timeout;
 
 use crate::support::{Cluster, Step};
@@ -38,4 +38,35 @@ async fn a_full_buffer_blocks_until_a_result_and_a_flush_reports_the_error_once(
     assert_eq!(producer.flush().await, Ok(()));
     assert_eq!(cluster.appended(), [" n=2"]);
     assert_eq!(cluster.told("append"), ["a:1:100/1<1", "a:1:100/2<2"], "the second call excludes a late first one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn closing_the_client_stores_the_entries_of_open_and_dropped_producers() {
+    let cluster = Cluster::new(&["a:1"]);
+    let client = cluster.client(&["a:1"]);
+    let open = Producer::new(&client);
+    open.send(entry("1")).await;
+    Producer::new(&client).send(entry("1")).await;
+    assert_eq!(client.close().await, Ok(()));
+    assert_eq!(cluster.appended(), [" n=1"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn closing_the_client_fails_if_an_entry_is_not_stored() {
+    let cluster = Cluster::new(&["a:1"]);
+    let client = cluster.client(&["a:1"]);
+    let reason = |result: Result<(), Error>| result.expect_err("refused").reason();
+    cluster.script("a:1", "append", vec![Step::Refuse(ErrorReason::PermissionDenied, &[]); 2]);
+    Producer::new(&client).send(entry("dropped")).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(reason(client.close().await), Some(ErrorReason::PermissionDenied));
+
+    let producer = Producer::new(&client);
+    producer.send(entry("open")).await;
+    assert_eq!(reason(client.close().await), Some(ErrorReason::PermissionDenied));
+    assert_eq!(reason(producer.flush().await), Some(ErrorReason::PermissionDenied));
+
+    cluster.script("a:1", "append", vec![Step::Full; 10_000]);
+    producer.send(entry("waits for room")).await;
+    assert!(matches!(client.close().await, Err(Error::OutcomeUnknown { .. })));
 }

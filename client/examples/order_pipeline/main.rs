@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use millstream_client::proto::SetKeyFieldRequest;
-use millstream_client::{Append, Client, ClientOptions, CreateGroup, EntryId, GroupPosition, Producer};
+use millstream_client::{Append, Client, ClientOptions, EntryId, Producer, Queue};
 use tokio::sync::{mpsc, watch};
 
 use crate::nodes::Nodes;
@@ -91,9 +91,7 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     let (stop, stopped) = watch::channel(false);
     let mut consumers = tokio::task::JoinSet::new();
     for group in &groups {
-        let from_first = GroupPosition::After(EntryId::MIN);
-        client.create_group(CreateGroup::new(ORDERS, group.name, from_first).create_stream()).await?;
-        client.set_policy(ORDERS, group.name, processors::policy()).await?;
+        client.declare_queue(Queue::new(ORDERS, group.name).policy(processors::policy())).await?;
         for number in 1..=3 {
             let name = format!("{}-{number}", group.consumer);
             consumers.spawn(processors::consume(connect()?, group.clone(), name, stopped.clone()));

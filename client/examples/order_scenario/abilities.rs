@@ -206,7 +206,7 @@ async fn print_order(delivery: Delivery) -> Result<(), Failure> {
 }
 
 async fn trimmed_tail(client: &Client, stream: &str) -> Outcome {
-    let tail = |after| client.tail(Tail::of(stream).after(after).report_trims());
+    let tail = |after| client.tail(Tail::of(stream).after(after));
     let Some(Err(millstream_client::Error::Trimmed { trimmed_id, .. })) = pin!(tail(EntryId::new(1, 0))).next().await
     else {
         return Err("the trim was not reported".into());

@@ -17,6 +17,7 @@ use super::backoff::Backoff;
 use super::holds::Holds;
 use super::message::Request;
 use super::session::{Lane, Ticket};
+use crate::error::with_option_name;
 use crate::login::PASSWORD_REPLACED;
 use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, CallError};
@@ -382,7 +383,7 @@ fn classify(error: CallError) -> AttemptError {
         && let Some(traits) = reasons::by_name(&info.reason)
     {
         let metadata = info.metadata.into_iter().collect();
-        return AttemptError::Refused { traits, message: status.message().to_owned(), metadata };
+        return AttemptError::Refused { traits, message: with_option_name(status.message(), &metadata), metadata };
     }
     let message = format!("{:?}: {}", status.code(), status.message());
     match status.code() {

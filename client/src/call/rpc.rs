@@ -157,6 +157,7 @@ rpcs! {
         "ListConsumers" ListConsumersRequest => ListConsumersResponse: query;
     }
     "millstream.v1.DeliveryService" pb {
+        "DeclareQueue" DeclareQueueRequest => DeclareQueueResponse: mutation;
         "SetPolicy" SetPolicyRequest => SetPolicyResponse: mutation;
         "GetPolicy" GetPolicyRequest => GetPolicyResponse: query;
         "PauseGroup" PauseGroupRequest => PauseGroupResponse: mutation;

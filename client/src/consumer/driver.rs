@@ -75,10 +75,15 @@ pub(super) fn run(
     handler: Handler,
     shutdown: BoxFuture<'_, ()>,
 ) -> BoxFuture<'_, Result<ConsumerTotals, ConsumerError>> {
+    let start = Arc::new(settings.start.clone());
     let driver = Driver {
         link: Link::new(settings.client.clone(), settings.start.clone()),
-        reporter: Reporter { observer: settings.observer.clone(), totals: ConsumerTotals::default() },
-        start: Arc::new(settings.start.clone()),
+        reporter: Reporter {
+            start: start.clone(),
+            observer: settings.observer.clone(),
+            totals: ConsumerTotals::default(),
+        },
+        start,
         max_entries: settings.start.max_entries,
         started: Instant::now(),
         grace_deadline: None,

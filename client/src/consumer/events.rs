@@ -4,7 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{EntryId, Error, SettleAction};
+use millstream_proto::v1 as pb;
+
+use crate::{EntryId, Error, ErrorReason, SettleAction};
+
+const DECLARE: &str = "declare the queue first, with `client.declare_queue(Queue::new(stream, group))`";
 
 /// An event of a [`Consumer`](crate::Consumer). Each delivery ends with one of `Settled`, `LeaseLost` and
 /// `OutcomeUnknown`, unless the consumer ends with an error or is dropped.
@@ -99,7 +103,12 @@ impl fmt::Display for ConsumerError {
             Self::InvalidConcurrency => {
                 f.write_str("the concurrency must be at least 1, and at most 10,000 together with the prefetch")
             }
-            Self::NoLease => f.write_str("the group needs a policy with a lease"),
+            Self::NoLease => write!(f, "the group needs a policy with a lease; {DECLARE}"),
+            Self::Refused(
+                error @ Error::Refused { reason: ErrorReason::GroupNotFound | ErrorReason::StreamNotFound, .. },
+            ) => {
+                write!(f, "{error}; {DECLARE}")
+            }
             Self::Refused(error) => error.fmt(f),
             Self::Unconfirmed { results, cause } => {
                 write!(f, "no node confirmed the last {results} results in time")?;
@@ -113,6 +122,8 @@ pub(super) type Observer = Arc<dyn Fn(&ConsumerEvent) + Send + Sync>;
 
 /// Counts and logs events, and passes them to the observer.
 pub(super) struct Reporter {
+    /// Names the stream and the group.
+    pub(super) start: Arc<pb::ConsumeStart>,
     pub(super) observer: Option<Observer>,
     pub(super) totals: ConsumerTotals,
 }
@@ -120,18 +131,27 @@ pub(super) struct Reporter {
 impl Reporter {
     pub(super) fn report(&mut self, event: &ConsumerEvent) {
         let totals = &mut self.totals;
+        let pb::ConsumeStart { stream, group, .. } = &*self.start;
         match event {
             ConsumerEvent::Connected { address } => tracing::debug!(address, "the consumer is connected"),
-            ConsumerEvent::Disconnected { address, error } => tracing::warn!(address, %error, "cannot consume"),
-            ConsumerEvent::Settled { action, .. } => match action {
+            ConsumerEvent::Disconnected { address, error } => {
+                tracing::warn!(stream, group, address, %error, "cannot consume")
+            }
+            ConsumerEvent::Settled { id, action, .. } => match action {
                 SettleAction::Ack => totals.acknowledged += 1,
-                SettleAction::Fail(_) | SettleAction::FailWithDelay(..) => totals.failed += 1,
-                SettleAction::Reject(_) => totals.rejected += 1,
+                SettleAction::Fail(reason) | SettleAction::FailWithDelay(reason, _) => {
+                    tracing::warn!(stream, group, %id, reason, "a delivery has failed");
+                    totals.failed += 1;
+                }
+                SettleAction::Reject(reason) => {
+                    tracing::warn!(stream, group, %id, reason, "an entry was rejected");
+                    totals.rejected += 1;
+                }
                 SettleAction::Release => totals.released += 1,
                 SettleAction::Extend => {}
             },
             ConsumerEvent::LeaseLost { id } => {
-                tracing::warn!(%id, "the lease of an entry is lost");
+                tracing::warn!(stream, group, %id, "the lease of an entry is lost");
                 totals.leases_lost += 1;
             }
             ConsumerEvent::OutcomeUnknown { .. } => totals.outcomes_unknown += 1,

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use crate::requests::policies::invalid;
 use crate::types::to_id;
-use crate::{Batch, BatchDone, Client, Entry, Error, Settle, SettleAction};
+use crate::{Batch, BatchDone, Client, Entry, Error, ErrorReason, Settle, SettleAction};
 
 /// An entry for the handler of a [`Consumer`](crate::Consumer).
 #[derive(Debug, Clone)]
@@ -42,7 +42,9 @@ impl Delivery {
     /// Executes `results` and acknowledges this delivery, atomically. So the results are stored once, however often the entry is
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
     ///
-    /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED.
+    /// If the lease is lost, or the group was moved back, nothing is stored, and the error is GUARD_FAILED.
+    /// If an append with a condition is a duplicate, the results were stored before: the error is IDEMPOTENCY_CONFLICT with the metadata
+    /// `first_id`, and the entry is acknowledged whatever the handler returns.
     /// If `results` acknowledges the entry itself, the error is INVALID_ARGUMENT.
     ///
     /// It waits for room in a full stream like [`Client::batch`]. If it finds none, and the handler then times out or returns
@@ -81,6 +83,17 @@ impl Delivery {
             Ok(_) => self.loss.is_acknowledged.store(true, Ordering::SeqCst),
             Err(error) if error.has_no_side_effects() => self.loss.may_be_acknowledged.store(before, Ordering::SeqCst),
             Err(_) => {}
+        }
+        if let Err(error @ Error::Refused { reason, .. }) = &done {
+            match reason {
+                ErrorReason::GuardFailed if error.metadata("id") == Some(&self.entry.id.to_string()) => {
+                    self.loss.is_gone.store(true, Ordering::SeqCst);
+                }
+                ErrorReason::IdempotencyConflict if error.metadata("first_id").is_some() => {
+                    self.loss.was_stored_before.store(true, Ordering::SeqCst);
+                }
+                _ => {}
+            }
         }
         done
     }
@@ -128,6 +141,11 @@ pub(super) struct LeaseLoss {
     pub(super) is_acknowledged: AtomicBool,
     /// The last answer to that batch was a full stream, which is not the fault of the entry.
     lacks_room: AtomicBool,
+    /// That batch was refused because the delivery is no longer valid. If the group was moved back, the entry holds its ordering key
+    /// until it is released.
+    pub(super) is_gone: AtomicBool,
+    /// That batch was refused because it repeats an earlier one.
+    was_stored_before: AtomicBool,
 }
 
 impl LeaseLoss {
@@ -216,6 +234,8 @@ pub(super) async fn handle(handler: Handler, delivery: Delivery, timeout: Option
         result.unwrap_or_else(|_| Err(Failure::retry(format_args!("timed out after {timeout:?}"))))
     };
     match AssertUnwindSafe(limited).catch_unwind().await {
+        _ if loss.is_gone.load(Ordering::SeqCst) => SettleAction::Release,
+        _ if loss.was_stored_before.load(Ordering::SeqCst) => SettleAction::Ack,
         Ok(Ok(())) => SettleAction::Ack,
         Ok(Err(Failure(SettleAction::Fail(_)))) if loss.lacks_room.load(Ordering::SeqCst) => SettleAction::Release,
         Ok(Err(failure)) => failure.0,

@@ -189,6 +189,10 @@ impl Leases {
                 elapsed: now.duration_since(lease.received),
             }),
             (_, false) if may_be_acknowledged => Some(ConsumerEvent::OutcomeUnknown { id, action: SettleAction::Ack }),
+            (SettleAction::Release, _) if lease.loss.is_gone.load(Ordering::SeqCst) => {
+                lease.loss.set();
+                Some(ConsumerEvent::LeaseLost { id })
+            }
             (action, true) => Some(ConsumerEvent::Settled { id, action, elapsed: now.duration_since(lease.received) }),
             (action, false) if is_repeated && action != SettleAction::Extend => {
                 Some(ConsumerEvent::OutcomeUnknown { id, action })

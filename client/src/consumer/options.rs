@@ -16,7 +16,8 @@ use crate::Client;
 /// The server's limit for the unsettled entries of a call.
 const WINDOW_MAX: u32 = 10_000;
 
-/// Runs a handler for each entry of a group. The group needs a [`Policy`](crate::Policy) with a lease.
+/// Runs a handler for each entry of a group. The group needs a [`Policy`](crate::Policy) with a lease, which
+/// [`Client::declare_queue`] gives it.
 ///
 /// The consumer extends the leases of its entries while it has them. It acknowledges an entry when the handler returns
 /// `Ok`; an error or a panic fails the delivery, and the policy decides about a retry. If its node fails, it continues

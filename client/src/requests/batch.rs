@@ -311,7 +311,11 @@ fn refusal(error: pb::OperationError) -> Error {
         return Error::stream_full(error.message, error.metadata);
     }
     let reason = ErrorReason::try_from(error.reason).unwrap_or_default();
-    Error::Refused { reason, message: error.message, metadata: error.metadata }
+    Error::Refused {
+        reason,
+        message: crate::error::with_option_name(&error.message, &error.metadata),
+        metadata: error.metadata,
+    }
 }
 
 impl Response for pb::BatchResponse {

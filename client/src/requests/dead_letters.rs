@@ -59,8 +59,8 @@ impl Client {
         self.cancel(dead_letter_stream, ids).await
     }
 
-    /// Cancels 1 to 10,000 jobs in all groups, by deleting their entries. A running handler [is told](crate::Delivery::cancelled), and
-    /// its result is not stored. Returns the number of those that existed.
+    /// Cancels 1 to 10,000 jobs in all groups, by deleting their entries and dead letters. A running handler
+    /// [is told](crate::Delivery::cancelled), and its result is not stored. Returns the number of those that existed.
     pub async fn cancel(
         &self,
         stream: impl Into<String>,

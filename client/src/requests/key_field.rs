@@ -25,8 +25,9 @@ impl Client {
         Ok(Some(response.key_field).filter(|name| !name.is_empty()))
     }
 
-    /// Deletes all entries with this value in the key field, and returns their number (XERASE). Each 1,000 entries are one command,
-    /// so an error can leave a part of them deleted. It ignores a [request key](Client::with_request_key).
+    /// Deletes all entries with this value in the key field, with their retries, dead letters and scheduled entries, and returns the
+    /// number of all these (XERASE). Each 1,000 entries are one command, so an error can leave a part of them deleted.
+    /// It ignores a [request key](Client::with_request_key).
     pub async fn erase_key(&self, stream: impl Into<String>, key: impl Into<Bytes>) -> Result<u64, Error> {
         let client = Client { request_key: None, ..self.clone() };
         let request = pb::EraseKeyRequest { stream: stream.into(), key: key.into(), request: None };

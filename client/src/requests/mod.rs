@@ -17,6 +17,7 @@ mod pages;
 pub(crate) mod pending;
 pub(crate) mod policies;
 pub(crate) mod policy_options;
+pub(crate) mod queues;
 pub(crate) mod reads;
 pub(crate) mod scheduled;
 pub(crate) mod schedules;

@@ -14,6 +14,7 @@ use crate::{
 
 impl Policy {
     /// Sets the pause after the first failed delivery, which doubles after each further one, and the longest pause.
+    /// Default: 1 s and 1 min. If both are zero, a failed entry is delivered again at once.
     pub fn backoff(self, min: Duration, max: Duration) -> Self {
         Self { backoff: Some(PolicyBackoff::new(min, max)), ..self }
     }

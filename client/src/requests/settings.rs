@@ -83,6 +83,14 @@ mod tests {
     }
 
     #[test]
+    fn a_retention_has_references_only_if_they_are_named() {
+        let plain = Retention { max_length: Some(10), ..Default::default() };
+        assert_eq!(pb::Retention::from(plain).references(), pb::References::Unspecified);
+        let keep = Retention { references: References::Keep, ..plain };
+        assert_eq!(pb::Retention::from(keep).references(), pb::References::Keep);
+    }
+
+    #[test]
     fn the_reported_settings_are_converted() {
         let retention = Retention { max_length: Some(3), ..Default::default() };
         let mut message = pb::StreamConfig { retention: Some(retention.into()), ..Default::default() };

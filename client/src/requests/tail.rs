@@ -21,6 +21,8 @@ pub struct Tail {
     stream: String,
     after: Option<EntryId>,
     reports_trims: bool,
+    /// Entries up to this id were trimmed before a tail from 0-0 began, so it has not missed them.
+    trimmed_before: Option<EntryId>,
     /// A node has answered.
     has_begun: bool,
 }
@@ -28,16 +30,22 @@ pub struct Tail {
 impl Tail {
     /// The entries that are appended to `stream` after the first item is requested.
     pub fn of(stream: impl Into<String>) -> Self {
-        Self { stream: stream.into(), after: None, reports_trims: false, has_begun: false }
+        Self { stream: stream.into(), after: None, reports_trims: true, trimmed_before: None, has_begun: false }
     }
 
-    /// Starts after this id instead.
+    /// Starts after this id instead. After 0-0, it starts with the oldest entry that the stream still has.
     pub fn after(mut self, id: EntryId) -> Self {
         self.after = Some(id);
         self
     }
 
-    /// Ends with [`Error::Trimmed`] instead of skipping entries that were trimmed before they were read.
+    /// Skips entries that were trimmed before they were read.
+    pub fn skip_trims(mut self) -> Self {
+        self.reports_trims = false;
+        self
+    }
+
+    /// Ends with [`Error::Trimmed`] if entries were trimmed before they were read. This is the default.
     pub fn report_trims(mut self) -> Self {
         self.reports_trims = true;
         self
@@ -45,7 +53,8 @@ impl Tail {
 }
 
 impl Client {
-    /// Returns entries without end. Once a node has answered, it continues after an outage of any length. It ends after a refusal.
+    /// Returns entries without end. Once a node has answered, it continues after an outage of any length. It ends after a refusal,
+    /// and with [`Error::Trimmed`] if it has missed entries.
     pub fn tail(&self, tail: Tail) -> impl Stream<Item = Result<Entry, Error>> + Send + use<> {
         let client = self.clone();
         pages::items(tail, move |tail| {
@@ -68,9 +77,12 @@ impl Client {
             }
             Err(error) => return Err(error),
         };
-        if tail.reports_trims && page.trimmed_id.is_some() {
-            return Err(Error::Trimmed { trimmed_id: id(page.trimmed_id) });
+        let trimmed = page.trimmed_id.map(EntryId::from_message);
+        let begins_with_oldest = !tail.has_begun && tail.after == Some(EntryId::MIN);
+        let trimmed_before = if begins_with_oldest { trimmed } else { tail.trimmed_before };
+        if let Some(trimmed_id) = trimmed.filter(|_| tail.reports_trims && trimmed_before < trimmed) {
+            return Err(Error::Trimmed { trimmed_id });
         }
-        Ok((entries(page.entries), Tail { after: Some(id(page.next_after)), has_begun: true, ..tail }))
+        Ok((entries(page.entries), Tail { after: Some(id(page.next_after)), trimmed_before, has_begun: true, ..tail }))
     }
 }

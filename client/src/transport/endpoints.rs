@@ -140,6 +140,9 @@ pub(crate) fn parse(endpoint: &str) -> Result<Address, Error> {
 /// Parses an endpoint that may have `user:password@` before the host, and `https://` if connections are encrypted.
 fn parse_with_user(endpoint: &str, is_encrypted: bool) -> Result<(Address, Option<Login>), Error> {
     let invalid = |problem| Error::InvalidEndpoint { endpoint: login::without_password(endpoint), problem };
+    if endpoint.starts_with("redis://") || endpoint.starts_with("rediss://") {
+        return Err(invalid("this is an address for Redis clients: use the node's gRPC port, as in HOST:7420"));
+    }
     let address = match endpoint.strip_prefix("https://") {
         Some(_) if !is_encrypted => return Err(invalid("https needs a TlsConnector")),
         Some(address) => address,
@@ -176,6 +179,8 @@ mod tests {
         assert_eq!((&*address, user.is_some()), ("a:1", true));
         let error = parse("u:secret@a:b").expect_err("no port").to_string();
         assert!(!error.contains("secret"), "{error}");
+        let error = parse("redis://:secret@a:6379").expect_err("another protocol").to_string();
+        assert!(error.contains("for Redis clients") && !error.contains("secret"), "{error}");
         assert!(Endpoints::new(&[], false).is_err());
     }
 

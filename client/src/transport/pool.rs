@@ -122,7 +122,7 @@ async fn connect(
             .initial_max_send_streams(FIRST_STREAMS_MAX)
             .max_header_list_size(HEADER_BYTES_MAX)
             .enable_push(false)
-            .handshake(io)
+            .handshake(io.expecting_http2())
             .await
             .map_err(|error| error.to_string())
     };

@@ -34,12 +34,7 @@ impl Files {
     }
 
     fn load(&self) -> Result<TlsConnector, TlsError> {
-        let read = |path: &Path| {
-            let content = std::fs::read(path).map_err(|error| TlsError(format!("{}: {error}", path.display())))?;
-            // Editors on Windows add a byte-order mark, or use UTF-16. The parser of PEM refuses invalid text within a block.
-            let (text, _, _) = encoding_rs::UTF_8.decode(&content);
-            Ok(text.into_owned().into_bytes())
-        };
+        let read = |path: &Path| std::fs::read(path).map_err(|error| TlsError(format!("{}: {error}", path.display())));
         let ca = read(&self.ca)?;
         match &self.own {
             Some((certificate, key)) => TlsConnector::with_certificate(&ca, &read(certificate)?, &read(key)?),
@@ -99,7 +94,7 @@ impl TlsConnector {
             .with_root_certificates(roots);
         let mut config = match own {
             Some((certificate, key)) => {
-                let key = PrivateKeyDer::from_pem_slice(key);
+                let key = PrivateKeyDer::from_pem_slice(&in_utf8(key));
                 let key = key.map_err(|error| TlsError(format!("the private key: {error}")))?;
                 let chain = certificates("the certificate", certificate)?;
                 builder.with_client_auth_cert(chain, key).map_err(|error| TlsError(error.to_string()))?
@@ -111,8 +106,13 @@ impl TlsConnector {
     }
 }
 
+/// Editors on Windows add a byte-order mark, or use UTF-16. The parser of PEM refuses invalid text within a block.
+fn in_utf8(pem: &[u8]) -> Vec<u8> {
+    encoding_rs::UTF_8.decode(pem).0.into_owned().into_bytes()
+}
+
 fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&in_utf8(pem)).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
         Ok(_) => Err(TlsError(format!("{what}: no certificate in PEM format"))),

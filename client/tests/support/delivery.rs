@@ -24,7 +24,7 @@ pub(super) struct Deliveries {
     policy: Option<pb::Policy>,
     /// The options that the last request of SetPolicy has named in `update`.
     update: Vec<pb::PolicyOption>,
-    /// The `Debug` text of each request of Redrive and Schedule.
+    /// The `Debug` text of each request of DeclareQueue, Redrive and Schedule.
     requests: Vec<String>,
 }
 
@@ -138,6 +138,7 @@ macro_rules! answers {
 impl DeliveryService for Node {
     answers! {
         declare_queue(request: DeclareQueueRequest, state) -> DeclareQueueResponse {
+            state.requests.push(format!("{request:?}"));
             state.policy = request.policy;
             pb::DeclareQueueResponse { changed: true, ..Default::default() }
         }

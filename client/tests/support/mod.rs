@@ -68,6 +68,8 @@ struct World {
     /// The fields of each appended entry.
     appended: Vec<Vec<pb::Field>>,
     sessions: u64,
+    /// The sequence number in the `trimmed_id` of each of the next reads.
+    trims: VecDeque<u64>,
     /// Replaces the usual status.
     status: Option<admin::v1::GetStatusResponse>,
     deliveries: delivery::Deliveries,
@@ -134,6 +136,11 @@ impl Cluster {
     /// Scripts the next calls with this name at `node`. Calls without a script are answered.
     pub(crate) fn script(&self, node: &'static str, call: &'static str, steps: impl IntoIterator<Item = Step>) {
         self.world().scripts.entry((node, call)).or_default().extend(steps);
+    }
+
+    /// The next reads report trims up to the ids 1-`seq`.
+    pub(crate) fn report_trims(&self, seqs: &[u64]) {
+        self.world().trims.extend(seqs);
     }
 
     pub(crate) fn seen(&self, call: &str) -> Vec<Seen> {
@@ -436,7 +443,11 @@ impl StreamService for Node {
                 // Readers call again at once.
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
-            let answer = |world: &mut World| after.map_or_else(reading, |after| appended_after(world, after));
+            let answer = |world: &mut World| {
+                let mut response = after.map_or_else(reading, |after| appended_after(world, after));
+                response.streams[0].trimmed_id = world.trims.pop_front().map(|seq| pb::EntryId { ms: 1, seq });
+                response
+            };
             self.step("read", None, wait, answer).await
         })
     }

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_client::{
-    Client, ConfigureStream, CreateGroup, EntryId, Error, ErrorReason, GroupPosition, Policy, Retention,
-};
+use millstream_client::{Client, ConfigureStream, Error, ErrorReason, Policy, Queue, Retention};
 
 use super::workers::Stage;
 use super::{PAYMENTS, REMINDERS, SHIPMENTS};
@@ -27,14 +25,11 @@ pub(super) async fn create_missing(client: &Client) -> Outcome<()> {
         }
     }
     for stage in Stage::ALL {
-        let info = found(client.get_policy(ORDERS, stage.group()).await)?;
-        if info.is_none() {
-            client.create_group(CreateGroup::new(ORDERS, stage.group(), GroupPosition::After(EntryId::MIN))).await?;
-        }
-        let policy = info.and_then(|info| info.policy).unwrap_or_else(|| policy(stage));
+        let present = found(client.get_policy(ORDERS, stage.group()).await)?.and_then(|info| info.policy);
         // Consumers need a lease.
-        if policy.lease.is_none() {
-            client.set_policy(ORDERS, stage.group(), policy.lease(LEASE)).await?;
+        if present.as_ref().is_none_or(|policy| policy.lease.is_none()) {
+            let policy = present.unwrap_or_else(|| policy(stage)).lease(LEASE);
+            client.declare_queue(Queue::new(ORDERS, stage.group()).policy(policy)).await?;
         }
     }
     Ok(())
