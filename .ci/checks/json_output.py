@@ -98,7 +98,7 @@ def deliveries(cli: Recorder) -> None:
     cli.run_all(
         "append jobs --id=1-0 item=book",
         "append jobs --id=2-0 item=book",
-        "group create jobs workers 0",
+        "queue declare jobs workers",
         f"policy set jobs workers {POLICY}",
         "policy update jobs workers --jitter=20",
         "read-group workers ada jobs=>",

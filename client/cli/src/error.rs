@@ -2,8 +2,10 @@
 
 use std::io;
 
-use millstream_client::{ConsumerError, Error};
+use millstream_client::{ConsumerError, EntryId, Error};
 use millstream_text::escape;
+
+use crate::hint::DECLARE;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -43,11 +45,11 @@ pub(crate) enum CliError {
     /// The reader of stdout closed it before the end, so its copy is incomplete.
     #[error("the backup was not read to its end")]
     BackupNotRead,
-    #[error(
-        "the group needs a policy with a lease. Set one with `millstream policy set STREAM GROUP --lease 30s`, \
-         or add a lease to its policy with `millstream policy update STREAM GROUP --lease 30s`"
-    )]
+    #[error("the group needs a policy with a lease; {DECLARE}")]
     NoLease,
+    /// `tail` has missed the entries up to this id.
+    #[error("entries up to {0} were trimmed before they were read; continue with --after {0}, or add --skip-trims")]
+    Trimmed(EntryId),
     /// `consume` got a second signal.
     #[error("killed the running commands; their entries are delivered again")]
     Interrupted,
@@ -89,7 +91,7 @@ impl CliError {
                 Error::InvalidEndpoint { .. } => 2,
                 _ => 3,
             },
-            CliError::SomeRefused(_) | CliError::LinesRefused(_) | CliError::NoLease => 1,
+            CliError::SomeRefused(_) | CliError::LinesRefused(_) | CliError::NoLease | CliError::Trimmed(_) => 1,
             CliError::Lab(millstream_lab::Error::Refused(_)) => 1,
             CliError::Lab(millstream_lab::Error::Usage(_)) => 2,
             CliError::Lab(millstream_lab::Error::Unavailable(_)) => 3,

@@ -23,7 +23,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "delete-all",
         ],
     ),
-    ("Groups", &["group", "policy", "pause", "resume", "redrive"]),
+    ("Groups", &["queue", "group", "policy", "pause", "resume", "redrive"]),
     ("Consumers", &["consume", "read-group", "ack", "nack", "pending", "claim", "autoclaim"]),
     ("Diagnosis", &["top", "report", "explain", "bug-report", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),

@@ -8,6 +8,7 @@ use crate::error::CliError;
 
 pub(crate) const READ_GROUP_ORDER: &str =
     "as in XREADGROUP, the streams come last: `millstream read-group GROUP CONSUMER 'STREAM=>'`";
+pub(crate) const DECLARE: &str = "`millstream queue declare STREAM GROUP` creates what a worker needs";
 const UNDO: &str = "`millstream history` lists deletions, each with the `recover` command that undoes it";
 
 /// The hint for arguments that clap has refused.
@@ -64,6 +65,10 @@ pub(crate) fn for_call(failure: &CliError, matches: &ArgMatches) -> Option<&'sta
     let creates_group = matches.subcommand_matches("group").and_then(ArgMatches::subcommand_name) == Some("create");
     match reason {
         ErrorReason::StreamNotFound if creates_group => Some("add --create-stream to create the stream with the group"),
+        ErrorReason::StreamNotFound | ErrorReason::GroupNotFound if matches.subcommand_name() == Some("consume") => {
+            Some(DECLARE)
+        }
+        ErrorReason::InvalidArgument if message.contains("has no policy") => Some(DECLARE),
         ErrorReason::Unauthenticated => Some(
             "set --user, and --password-file or MILLSTREAM_PASSWORD. Give only the password, not USER:PASSWORD as in \
              a node's --admin-file",

@@ -8,7 +8,8 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::pin::pin;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
@@ -20,9 +21,9 @@ use tokio::sync::mpsc;
 use crate::error::CliError;
 use crate::full_stream;
 use crate::lines::{Line, Lines};
-use crate::output::{Output, say, warn};
+use crate::output::{Output, say};
 use crate::record::{JSON_ARRAY, Record};
-use crate::remembered::RememberedKeys;
+use crate::signals::Signals;
 use crate::verb::mismatch;
 
 /// Bytes of lines that the reading thread passes on together.
@@ -32,7 +33,7 @@ const GROUPS_AHEAD: usize = 4;
 const BATCH_BYTES_MAX: usize = 512 << 10;
 /// Bytes of all concurrent batches. A server accepts 64 MiB from all its clients together.
 const BYTES_UNDER_WAY_MAX: usize = 16 << 20;
-/// Upper bound for the bytes of an append without its stream, producer and fields.
+/// Upper bound for the bytes of an append without its stream and fields.
 const APPEND_BYTES: usize = 64;
 /// A server accepts 10,000 operations, but other clients wait while a batch is applied.
 const BATCH_ENTRIES_MAX: usize = 5_000;
@@ -41,13 +42,15 @@ const BATCH_ENTRIES_MAX: usize = 5_000;
 const BATCH_SCANS_MAX: usize = 100;
 /// Ranges of line numbers in a message.
 const RANGES_SHOWN: usize = 10;
+/// How long an interrupted import waits for the results of the lines that it has sent. A full stream could delay them without end.
+const GRACE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Import {
     /// `-` is stdin.
     pub(crate) file: PathBuf,
     /// The append without its id and fields.
     pub(crate) template: Append,
-    /// Bytes of the names in `template`.
+    /// Bytes of the stream's name.
     pub(crate) template_bytes: usize,
     /// Each append may scan entries that groups refer to.
     pub(crate) scans: bool,
@@ -55,8 +58,6 @@ pub(crate) struct Import {
     pub(crate) keep_ids: bool,
     /// Number of concurrent batches.
     pub(crate) in_flight: usize,
-    /// The stream, if the appends have idempotency keys.
-    pub(crate) idempotent_stream: Option<String>,
     /// Receives the refused lines.
     pub(crate) rejected: Option<PathBuf>,
 }
@@ -65,12 +66,9 @@ impl Import {
     /// Appends the entry of each line. Refused lines are reported and skipped. Any other error ends the import, since
     /// later lines could otherwise be appended out of order.
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { file, template, template_bytes, scans, keep_ids, in_flight, idempotent_stream, rejected } = self;
+        let Self { file, template, template_bytes, scans, keep_ids, in_flight, rejected } = self;
         let (input, bytes) = open(&file)?;
         let mut tally = Tally::new(progress_bar(bytes), Refused::new(rejected)?);
-        if let Some(stream) = idempotent_stream {
-            tally.remembered = Some(RememberedKeys::of(client, &stream).await);
-        }
         let mut batches = Batches {
             items: read_ahead(input, template, keep_ids),
             ahead: VecDeque::new(),
@@ -82,7 +80,10 @@ impl Import {
         let started = Instant::now();
         let mut under_way = FuturesOrdered::new();
         let mut at_end = false;
-        loop {
+        let mut signals = Signals::new()?;
+        let mut grace = pin!(tokio::time::sleep(GRACE));
+        let mut is_interrupted = false;
+        while !under_way.is_empty() || (!at_end && tally.failure.is_none()) {
             tokio::select! {
                 batch = batches.next(), if !at_end && tally.failure.is_none() && under_way.len() < in_flight => {
                     match batch {
@@ -92,12 +93,27 @@ impl Import {
                 }
                 // After a failure, concurrent batches are still awaited.
                 Some((items, outcomes)) = under_way.next() => tally.add(&items, outcomes),
-                else => break,
+                () = signals.next(), if !is_interrupted => {
+                    is_interrupted = true;
+                    grace.as_mut().reset(tokio::time::Instant::now() + GRACE);
+                    tally.failure.get_or_insert(CliError::Reported { exit_code: 130 });
+                }
+                () = &mut grace, if is_interrupted => {
+                    let (first, last) = (tally.last_number + 1, batches.next_number - 1);
+                    tally.report(format_args!("lines {first}-{last}: outcome unknown: interrupted before the answer"));
+                    break;
+                }
             }
         }
         tally.progress.finish_and_clear();
         if tally.failure.is_some() && !at_end {
             say(format_args!("line {} and those after it have not been sent", batches.next_number));
+        }
+        if tally.failure.is_some() && !keep_ids && 1 < batches.next_number {
+            say(
+                "hint: a repeated import would store lines twice. Pass only the missing ones, as with `tail -n +LINE FILE | millstream append \
+                 STREAM --jsonl -`. After an unknown outcome, `millstream range STREAM --rev` shows which lines are stored",
+            );
         }
         tally.print(started.elapsed().as_secs_f64(), out)?;
         tally.outcome()
@@ -187,7 +203,7 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
         }
         if let Some(full) = outcomes.iter().skip(start).position(|it| matches!(it, Err(Error::StreamFull { .. }))) {
             // The entries after the first refused one are sent again when that has found room, unless one of them was appended.
-            let appended = outcomes.iter().rposition(|it| it.as_ref().is_ok_and(|done| !done.duplicate));
+            let appended = outcomes.iter().rposition(Result::is_ok);
             outcomes.truncate(1 + appended.unwrap_or(0).max(start + full));
             for (outcome, entry) in outcomes.iter_mut().skip(start).zip(part) {
                 full_stream::repeat(client, entry, outcome).await;
@@ -212,11 +228,10 @@ fn concerns_entry(error: &Error) -> bool {
 /// The results so far.
 struct Tally {
     appended: u64,
-    duplicates: u64,
+    /// The last line that has a result.
+    last_number: u64,
     last_id: Option<EntryId>,
     refused: Refused,
-    /// `None` without idempotency keys.
-    remembered: Option<RememberedKeys>,
     /// The first error that ends the import.
     failure: Option<CliError>,
     progress: ProgressBar,
@@ -224,7 +239,7 @@ struct Tally {
 
 impl Tally {
     fn new(progress: ProgressBar, refused: Refused) -> Self {
-        Self { appended: 0, duplicates: 0, last_id: None, refused, remembered: None, failure: None, progress }
+        Self { appended: 0, last_number: 0, last_id: None, refused, failure: None, progress }
     }
 
     fn add(&mut self, items: &[Item], outcomes: Vec<Result<Appended, Error>>) {
@@ -232,7 +247,6 @@ impl Tally {
         for (place, item) in items.iter().enumerate() {
             let outcome = item.entry.as_ref().map(|_| outcomes.next());
             match outcome {
-                Ok(Some(Ok(done))) if done.duplicate => self.duplicates += 1,
                 Ok(Some(Ok(done))) => {
                     self.appended += 1;
                     self.last_id = Some(done.id);
@@ -252,9 +266,7 @@ impl Tally {
                 }
             }
         }
-        if let Some(warning) = self.remembered.as_ref().and_then(|keys| keys.warning(self.appended, self.duplicates)) {
-            self.progress.suspend(|| warn(warning));
-        }
+        self.last_number = items.last().map_or(self.last_number, |item| item.number);
         self.progress.inc(items.iter().map(Item::bytes).sum::<usize>() as u64);
         self.progress.set_message(format!("{} appended", self.appended));
     }
@@ -271,19 +283,17 @@ impl Tally {
     }
 
     fn print(&self, seconds: f64, out: &mut Output) -> Result<(), CliError> {
-        let Self { appended, duplicates, last_id, refused: Refused { count: refused, .. }, .. } = self;
+        let Self { appended, last_id, refused: Refused { count: refused, .. }, .. } = self;
         let per_second = *appended as f64 / seconds.max(f64::EPSILON);
         let json = json!({
             "appended": appended,
-            "duplicates": duplicates,
+            "duplicates": 0,
             "refused": refused,
             "seconds": (seconds * 1000.0).round() / 1000.0,
             "per_second": per_second.round(),
             "last_id": last_id.map(|id| id.to_string()),
         });
-        let text = format!(
-            "appended {appended} entries in {seconds:.2} s ({per_second:.0}/s), duplicates {duplicates}, refused {refused}"
-        );
+        let text = format!("appended {appended} entries in {seconds:.2} s ({per_second:.0}/s), refused {refused}");
         out.result(text, json)?;
         Ok(out.flush()?)
     }

@@ -13,6 +13,7 @@ mod error;
 mod exec;
 mod filter;
 mod first_byte;
+mod flag_names;
 mod full_stream;
 mod help;
 mod hint;
@@ -25,7 +26,7 @@ mod period;
 mod port;
 mod reach;
 mod record;
-mod remembered;
+mod signals;
 mod table;
 mod verb;
 mod verbs;
@@ -48,13 +49,13 @@ use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
     archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, deletions, dev,
-    explain, history, key_field, migrate, offload, operation, policy, profile, quota, read, recover, report, schedule,
-    streams, top, users,
+    explain, history, key_field, migrate, offload, operation, policy, profile, queue, quota, read, recover, report,
+    schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 done, 1 refused by the store, 2 usage, 3 unavailable or outcome unknown.
-Times have a unit: 500ms, 10s, 5m, 12h, 7d. The help of each option says what a plain number means.
+Times have a unit: 500ms, 10s, 5m, 12h, 7d.
 A point in time is 10m (ago), 2026-12-26 or 2026-12-26T09:15:30; it is local time unless Z or an offset follows.
 In JSON, bytes that are not UTF-8 are written {\"$base64\": \"...\"}, and fields are [name, value] pairs in their order.";
 
@@ -90,7 +91,7 @@ struct Global {
     /// Output format; json by default when stdout is not a terminal
     #[arg(long, global = true, value_enum)]
     output: Option<Format>,
-    /// Time limit of a call with all its retries, in addition to --block; a plain number is seconds. Within it, a command
+    /// Time limit of a call with all its retries, in addition to --block. Within it, a command
     /// waits up to 30s for a node that is just starting
     #[arg(long, global = true, value_name = "TIME", default_value = "10s", value_parser = parse::duration)]
     timeout: Duration,
@@ -109,6 +110,9 @@ enum Verb {
     Top(top::Top),
     Explain(explain::Explain),
     BugReport(bug_report::BugReport),
+    /// Declares a queue of jobs
+    #[command(subcommand)]
+    Queue(Box<queue::QueueVerb>),
     #[command(flatten)]
     Policy(policy::PolicyVerb),
     /// Manages entries that are appended later, once or again and again
@@ -186,7 +190,8 @@ fn main() -> ExitCode {
     runtime.shutdown_background();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
+        Err(mut failure) => {
+            flag_names::apply(&mut failure, &Cli::command(), &matches);
             let code = failure.exit_code();
             if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Reported { .. }) {
                 say(format_args!("millstream: {failure}"));
@@ -245,6 +250,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Top(verb) => verb.run(&client, &options, &login, &reach, output, &mut out).await,
             Verb::Explain(verb) => verb.run(&client, &mut out).await,
             Verb::BugReport(verb) => verb.run(&client, &reach, &mut out).await,
+            Verb::Queue(verb) => verb.run(&client, &mut out).await,
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,
             Verb::Consume(verb) => verb.run(&client).await,

@@ -11,7 +11,6 @@ use millstream_text::{Error, size};
 
 use crate::clock;
 use crate::hint::READ_GROUP_ORDER;
-use crate::output::warn;
 
 /// The default client port of a node.
 const PORT: u16 = 7420;
@@ -133,13 +132,10 @@ fn position_or(text: &str, others: &str) -> Result<EntryId, String> {
 pub(crate) fn unix_ms(text: &str) -> Result<u64, String> {
     const FORMS: &str = "milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15";
     if let Ok(ms) = text.parse() {
-        if (MS_MIN / 1_000..MS_MIN).contains(&ms) {
-            let date = clock::date(ms);
-            warn(format_args!(
-                "{ms} is milliseconds since the Unix epoch and means {date}; for seconds, write {ms}000"
-            ));
-        }
-        return Ok(ms);
+        return match ms {
+            1..MS_MIN => Err(format!("expected {FORMS}: this is before 1973; if it is in seconds, write {ms}000")),
+            _ => Ok(ms),
+        };
     }
     match time(text, FORMS)? {
         Time::Distance(_) => Err(format!("expected {FORMS}")),
@@ -261,32 +257,34 @@ pub(crate) fn group_position(text: &str) -> Result<GroupPosition, String> {
     if text == "$" { Ok(GroupPosition::End) } else { Ok(GroupPosition::After(position_or(text, "$, ")?)) }
 }
 
-const UNITS: &str = "such as 500ms, 10s, 5m, 12h or 7d";
-
-/// A time of at most a day. A plain number is seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    match duration::parse_or(text, Unit::Seconds) {
-        // A day is longer than any call, and does not overflow clocks.
-        Ok(time) if time <= Duration::from_secs(86_400) => Ok(time),
-        Ok(_) => Err("expected at most a day".to_owned()),
-        Err(error) => Err(error.expected(&format!("seconds, or a time {UNITS}"))),
+/// A plain number other than 0 is refused, because a wrong unit would run a job early, or delete entries.
+fn with_unit(text: &str) -> Result<Duration, String> {
+    match (duration::parse(text), text.trim()) {
+        (Err(Error::MissingUnit), "0") => Ok(Duration::ZERO),
+        (Err(Error::MissingUnit), number) => {
+            Err(format!("expected a time with a unit: write {number}s for seconds, or {number}ms for milliseconds"))
+        }
+        (time, _) => time.map_err(|error| error.expected(WITH_UNIT)),
     }
 }
 
-/// A time for an argument that Redis has too. A plain number is whole milliseconds, as in Redis. It causes a warning,
-/// because it is often meant as seconds.
+const WITH_UNIT: &str = "a time with a unit, such as 500ms, 10s, 5m, 12h or 7d";
+
+/// A time of at most a day, which is longer than any call, and does not overflow clocks.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    let time = with_unit(text)?;
+    if time <= Duration::from_secs(86_400) { Ok(time) } else { Err("expected at most a day".to_owned()) }
+}
+
+/// A time in whole milliseconds, as the store keeps it.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
-    let time = match duration::parse(text) {
-        Err(Error::MissingUnit) => duration::parse_whole(text, Unit::Milliseconds).map(|ms| {
-            if 0 < ms {
-                let time = duration::exact(ms);
-                warn(format_args!("{ms} has no unit, so it is milliseconds: write {time}, or {ms}s for seconds"));
-            }
-            Duration::from_millis(ms)
-        }),
-        time => time,
-    };
-    time.map_err(|error| error.expected(&format!("milliseconds, or a time {UNITS}")))
+    let ms = Unit::Milliseconds.count(with_unit(text)?);
+    ms.map(Duration::from_millis).map_err(|error| error.expected(WITH_UNIT))
+}
+
+/// For an option whose name is the unit of a plain number.
+pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
+    if duration::parse(text) == Err(Error::MissingUnit) { duration(&format!("{text}s")) } else { duration(text) }
 }
 
 /// Whole days, from 1 to 3,650. A plain number is days.
@@ -295,13 +293,6 @@ pub(crate) fn days(text: &str) -> Result<u32, String> {
         Ok(days @ 1..=3_650) => Ok(days as u32),
         _ => Err("expected whole days from 1 to 3650, such as 90 or 90d".to_owned()),
     }
-}
-
-/// A time in whole milliseconds. A plain number is refused, because a wrong unit would do harm, such as
-/// deleting entries.
-pub(crate) fn age(text: &str) -> Result<Duration, String> {
-    let ms = duration::parse(text).and_then(|time| Unit::Milliseconds.count(time));
-    ms.map(Duration::from_millis).map_err(|error| error.expected(&format!("a time with a unit, {UNITS}")))
 }
 
 /// A size. A plain number is bytes.
@@ -369,7 +360,7 @@ impl std::convert::From<Mode> for NackMode {
     }
 }
 
-/// The time to wait for entries; a plain number is milliseconds. 0 means the store's maximum of an hour, while Redis
+/// The time to wait for entries. 0 means the store's maximum of an hour, while Redis
 /// waits without a limit.
 pub(crate) fn block(text: &str) -> Result<Duration, String> {
     const MAX: Duration = Duration::from_secs(3600);
@@ -477,14 +468,14 @@ mod tests {
         let now = clock::start_ms();
         for (text, ms) in [("1h30m", 5_400_000), ("1.5s", 1_500), ("3 min 20 s", 200_000)] {
             let expected = Ok(Duration::from_millis(ms));
-            for parse in [duration, milliseconds, age] {
+            for parse in [duration, milliseconds, seconds] {
                 assert_eq!(parse(text), expected, "{text}");
             }
             assert_eq!(since(text), Ok(at(now - ms, 0)));
             assert_eq!(due_since(&format!("{text} ago")), Ok(at(now - ms, 0)));
             assert_eq!(unix_ms(&format!("in {text}")), Ok(now + ms));
         }
-        assert_eq!((age("1w"), days("1w")), (Ok(Duration::from_secs(7 * 86_400)), Ok(7)));
+        assert_eq!((milliseconds("1w"), days("1w")), (Ok(Duration::from_secs(7 * 86_400)), Ok(7)));
         assert_eq!((until("now"), unix_ms("now")), (Ok(at(now, u64::MAX)), Ok(now)));
         assert_eq!(id_or_date("2026-12-26 14:00:00 UTC"), Ok(at(1_798_293_600_000, 0)));
         assert_eq!(["9", "1gb", "1.5GiB"].map(positive_bytes), [9, 1_000_000_000, 3 << 29].map(Ok));
@@ -520,32 +511,33 @@ mod tests {
         assert_eq!(["90", "90d", "48h"].map(days), [90, 90, 2].map(Ok));
         assert!(["0", "3651", "36h", "1.5d"].iter().all(|text| days(text).is_err()));
         for (text, ms) in
-            [("500ms", 500), ("2", 2000), ("1.5s", 1500), ("1m", 60_000), ("2min", 120_000), ("1h", 3_600_000)]
+            [("500ms", 500), ("0", 0), ("1.5s", 1500), ("1m", 60_000), ("2min", 120_000), ("1h", 3_600_000)]
         {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "s", "2d", "-1s", "1e9", "nan", "inf"] {
+        for text in ["", "2", "s", "2d", "-1s", "1e9", "nan", "inf"] {
             assert!(duration(text).is_err(), "{text}");
         }
         for (text, ms) in
             [("500ms", 500), ("100s", 100_000), ("15m", 900_000), ("12h", 43_200_000), ("7d", 604_800_000)]
         {
-            assert_eq!(age(text), Ok(Duration::from_millis(ms)), "{text}");
+            assert_eq!(milliseconds(text), Ok(Duration::from_millis(ms)), "{text}");
         }
         for text in ["", "5", "d", "0.5ms", "-1s", "1mo", "999999999999d"] {
-            assert!(age(text).is_err(), "{text}");
+            assert!(milliseconds(text).is_err(), "{text}");
         }
         for (text, ms) in
-            [("250", 250), ("6s", 6_000), ("1.5s", 1_500), ("0.1s", 100), ("5m", 300_000), ("7d", 604_800_000)]
+            [("0", 0), ("6s", 6_000), ("1.5s", 1_500), ("0.1s", 100), ("5m", 300_000), ("7d", 604_800_000)]
         {
             assert_eq!(milliseconds(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        assert_eq!(milliseconds("18446744073709551615"), Ok(Duration::from_millis(u64::MAX)));
+        assert_eq!(milliseconds("18446744073709551615ms"), Ok(Duration::from_millis(u64::MAX)));
         for text in ["", "ms", "1.5", "-1", "-1s", "1mo", "5 x", "1e99d"] {
             assert!(milliseconds(text).is_err(), "{text}");
         }
         assert_eq!((block("6s"), block("1d")), (Ok(Duration::from_secs(6)), Ok(Duration::from_secs(3600))));
         assert_eq!(block("0"), Ok(Duration::from_secs(3600)));
-        assert_eq!(block("250"), Ok(Duration::from_millis(250)));
+        assert_eq!(block("250ms"), Ok(Duration::from_millis(250)));
+        assert_eq!((seconds("5"), unix_ms("0")), (Ok(Duration::from_secs(5)), Ok(0)));
     }
 }

@@ -190,15 +190,43 @@ async fn nothing_of_an_array_with_one_object_in_each_line_is_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_import_with_more_lines_than_idempotency_keys_warns_once() {
+async fn an_import_with_a_producer_is_refused() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
-    for (count, warnings) in [(100, 0), (101, 1), (5_001, 1)] {
-        cluster.script("tcp", "get_stream", [Step::Refuse(ErrorReason::StreamNotFound, &[])]);
-        let lines: String = (0..count).map(|n| format!("{{\"n\":{n}}}\n")).collect();
-        let (code, _, stderr) =
-            millstream_with(&node, &["append", "orders", "--jsonl", "-", "--producer", "shop"], &lines);
-        assert_eq!((code, stderr.matches("stores all lines again").count()), (0, warnings), "{count}: {stderr}");
+    let (code, _, stderr) = millstream(&node, &["append", "orders", "--jsonl", "-", "--producer", "shop"]);
+    assert!(code == 2 && stderr.contains("Omit it") && stderr.contains("--keep-ids"), "{stderr}");
+    assert!(cluster.seen("open_session").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_import_says_where_to_continue() {
+    for (step, report) in
+        [(Step::Answer, "line 3 and those after it have not"), (Step::Hang, "lines 1-2: outcome unknown")]
+    {
+        let cluster = Cluster::default();
+        let node = cluster.start_tcp().await;
+        cluster.script("tcp", "batch", [step]);
+        let mut child = Command::new(env!("CARGO_BIN_EXE_millstream"))
+            .args(["append", "orders", "--jsonl", "-", "--timeout", "1h", "--endpoints", &node])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("the binary starts");
+        let mut stdin = child.stdin.take().expect("piped");
+        stdin.write_all(b"{\"a\":1}\n{\"a\":1}\n").expect("written");
+        while cluster.seen("batch").is_empty() {
+            assert!(child.try_wait().expect("a status").is_none(), "the import has ended");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        // SAFETY: the call has no pointers.
+        assert_eq!(unsafe { libc::kill(child.id().try_into().expect("a process id"), libc::SIGINT) }, 0);
+        let output = child.wait_with_output().expect("the binary ends");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(130) && stderr.starts_with(report) && stderr.contains("tail -n"),
+            "{stderr}"
+        );
     }
 }
 
@@ -666,7 +694,7 @@ async fn deletion_prints_a_result_for_each_id() {
 async fn redelivered_entries_are_marked() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
-    let args = ["read-group", "g", "ada", "orders=>", "--claim", "100"];
+    let args = ["read-group", "g", "ada", "orders=>", "--claim", "100ms"];
     let (code, stdout, _) = millstream(&node, &args);
     assert_eq!(code, 0);
     assert_eq!(
@@ -712,18 +740,17 @@ async fn truncated_results_are_marked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_retention_that_drops_acked_by_omission_causes_a_warning() {
-    let cluster = Cluster::default();
-    let node = cluster.start_tcp().await;
-    let (code, _, stderr) = millstream(&node, &["configure", "orders", "--maxlen=0"]);
-    assert_eq!((code, stderr.contains("drops `--references acked`")), (0, true), "{stderr}");
-    let (_, _, stderr) = millstream_with(&node, &["batch", "-"], "configure orders --maxlen=0");
-    assert!(stderr.contains("of orders drops `--references acked`"), "{stderr}");
-    // These print no warning.
-    stdout(&node, "configure orders --maxlen=0 --references=acked");
-    stdout(&node, "configure orders --maxlen=0 --references=keep");
-    stdout(&node, "configure orders --no-retention");
-    stdout(&node, "configure orders --idempotency-keys=5");
+async fn tail_reports_the_entries_that_it_has_missed() {
+    // Each read returns one entry.
+    for (options, expected) in [("--after=1-0", (1, 0)), ("--after=1-0 --skip-trims", (0, 3)), ("--after=0", (1, 2))] {
+        let cluster = Cluster::default();
+        let node = cluster.start_tcp().await;
+        cluster.report_trims(&[5, 5, 9]);
+        let arguments = format!("tail orders --count=3 {options}");
+        let (code, stdout, stderr) = millstream(&node, &arguments.split(' ').collect::<Vec<_>>());
+        assert_eq!((code, stdout.lines().count()), expected, "{options}: {stderr}");
+        assert_eq!(stderr.contains("were trimmed before they were read"), code == 1, "{stderr}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,8 +30,8 @@ pub(crate) struct Append {
     #[arg(long)]
     no_create: bool,
     /// Append only if this producer has not appended the same entry before (IDMP, IDMPAUTO). A stream remembers the
-    /// last 100 appends of each producer for 100 seconds, unless configured otherwise. Without --key, entries are the
-    /// same if they have equal fields in any order. A repeated --jsonl with more lines than that stores all of them again
+    /// last 10,000 appends of each producer for 100 seconds, unless configured otherwise. Without --key, entries are the
+    /// same if they have equal fields in any order. Not with --jsonl
     #[arg(long, conflicts_with = "id")]
     producer: Option<String>,
     /// With --producer: the idempotency key of this append
@@ -150,14 +150,21 @@ impl Append {
     }
 
     pub(crate) async fn append_lines(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        if self.producer.is_some() {
+            return Err(CliError::Usage(
+                "--producer cannot be used with --jsonl, because it would drop equal lines. Omit it: an import stores each line once, \
+                 also across a failover, and says where to continue if it stops. To make a repetition harmless, give the lines ids as \
+                 `range` prints them, and add --keep-ids"
+                    .to_owned(),
+            ));
+        }
         let import = Import {
             file: self.jsonl.clone().unwrap_or_default(),
             template: self.template(),
-            template_bytes: self.stream.len() + self.producer.as_ref().map_or(0, String::len),
+            template_bytes: self.stream.len(),
             scans: self.trim.references == Some(References::Acked),
             keep_ids: self.keep_ids,
             in_flight: self.in_flight.into(),
-            idempotent_stream: self.producer.is_some().then(|| self.stream.clone()),
             rejected: self.rejected.clone(),
         };
         import.run(client, out).await

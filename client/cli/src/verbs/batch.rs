@@ -72,9 +72,6 @@ impl Batch {
             batch = batch.last_id(stream, id);
         }
         for (number, verb) in &lines {
-            if let OperationVerb::Configure(configure) = verb {
-                configure.check_references(client).await?;
-            }
             let operation = verb.verb().operation();
             batch = batch.add(operation.map_err(|problem| CliError::Usage(format!("line {number}: {problem}")))?);
         }
@@ -222,14 +219,14 @@ mod tests {
             "group delete-consumer orders g ada",
             "group list orders",
             "group consumers orders g",
-            "read-group g ada orders=> --count 5 --total-count 7 --max-bytes 100 --claim 1000 --no-ack",
+            "read-group g ada orders=> --count 5 --total-count 7 --max-bytes 100 --claim 1s --no-ack",
             "ack orders g 1-1",
             "ack orders g 1-1 --delete --references acked",
             "nack orders g 1-1 --mode fatal --retry-count 3 --force",
             "pending orders g",
-            "pending orders g - + 10 --consumer ada --min-idle 5",
-            "claim orders g ada 1000 1-1 --force",
-            "autoclaim orders g ada 1000 0 --count 5",
+            "pending orders g - + 10 --consumer ada --min-idle 5ms",
+            "claim orders g ada 1s 1-1 --force",
+            "autoclaim orders g ada 1s 0 --count 5",
         ] {
             let parsed =
                 Line::try_parse_from(words(line).expect(line)).unwrap_or_else(|error| panic!("{line}: {error}"));
@@ -246,7 +243,8 @@ mod tests {
         for (with_time, with_id) in [
             ("group create s g --since TIME", "group create s g BEFORE"),
             ("group set-id s g --since TIME", "group set-id s g BEFORE"),
-            ("claim s g c 0 1 --last-id TIME --time TIME", "claim s g c 0 1 --last-id BEFORE --time 5000"),
+            ("claim s g c 0 1 --last-id TIME", "claim s g c 0 1 --last-id BEFORE"),
+            ("claim s g c 0 1 --time 2001-09-09T01:46:40Z", "claim s g c 0 1 --time 1000000000000"),
             ("autoclaim s g c 0 --since TIME", "autoclaim s g c 0 5000"),
             ("range s --since TIME --until TIME", "range s 5000 5000"),
             ("pending s g --since TIME --until TIME --count 9", "pending s g 5000 5000 9"),

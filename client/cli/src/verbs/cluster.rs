@@ -41,7 +41,7 @@ pub(crate) enum Cluster {
         /// The id of the learner
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
-        /// How long to wait for a node that is far behind, at most 30s; a plain number is seconds
+        /// How long to wait for a node that is far behind, at most 30s
         #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse::duration)]
         wait: Duration,
     },

@@ -1,6 +1,5 @@
 //! `consume`: runs a command for each entry of a group.
 
-use std::io;
 use std::ops::Bound::Included;
 use std::os::unix::process::ExitStatusExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +10,13 @@ use clap::Args;
 use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, Range, SettleAction};
 use millstream_text::duration::{self, Unit};
 use serde_json::json;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
 use crate::error::CliError;
 use crate::exec::{Ended, ShellCommand};
 use crate::output::{entry_as_json, say};
 use crate::parse;
+use crate::signals::Signals;
 
 /// EX_DATAERR of sysexits.h.
 const EXIT_REJECT: i32 = 65;
@@ -46,7 +45,7 @@ their entries. The command of an entry is also killed if `millstream cancel` del
 
 /// Runs a command for each entry of a group, until interrupted
 ///
-/// The group needs a policy with a lease, which is extended while the command runs. The consumer continues at another
+/// `queue declare` creates the group. The lease of an entry is extended while the command runs. The consumer continues at another
 /// node if its node fails. Only the command writes to stdout.
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
@@ -61,7 +60,7 @@ pub(crate) struct Consume {
     /// Run up to N commands at the same time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     concurrency: u32,
-    /// Kill a command and fail its delivery after this time, such as 5m; a plain number is seconds [default: no limit]
+    /// Kill a command and fail its delivery after this time, such as 5m [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = exec_timeout)]
     exec_timeout: Option<Duration>,
     /// The name of the consumer; created if it does not exist [default: the host name, which is deleted at the end]
@@ -77,7 +76,7 @@ impl Consume {
     pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
         let Self { stream, group, exec, concurrency, exec_timeout, consumer } = self;
         let command = ShellCommand::new(exec).await.map_err(|problem| CliError::Usage(format!("--exec: {problem}")))?;
-        let mut signals = Signals::new().map_err(|error| CliError::Usage(format!("cannot handle signals: {error}")))?;
+        let mut signals = Signals::new()?;
         let consumer = match consumer {
             Some(name) => Consumer::new(client, &stream, &group, name),
             None => Consumer::new(client, &stream, &group, host_name()).temporary(),
@@ -263,25 +262,6 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
 /// A reason without the command's stderr, which has been printed.
 fn cause(reason: &str) -> &str {
     reason.split_once(": ").map_or(reason, |(cause, _)| cause)
-}
-
-/// Ctrl-C and SIGTERM.
-struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-impl Signals {
-    fn new() -> io::Result<Self> {
-        Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
-    }
 }
 
 /// The name stays the same after a crash, so the group does not collect unused consumers. Processes can share a name,

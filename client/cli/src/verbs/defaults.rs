@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
-use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, Retention, SettingChange};
+use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, SettingChange};
 use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use millstream_text::{duration, size};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::capacity::{CapacityArgs, capacity_as_json, capacity_as_text};
 use super::policy::{describe_policy, line};
 use super::policy_options::Settings;
-use super::settings::{RetentionArgs, confirm_references, retention_as_json, retention_as_text};
+use super::settings::{RetentionArgs, retention_as_json, retention_as_text};
 use crate::confirm;
 use crate::error::CliError;
 use crate::output::Output;
@@ -61,7 +61,7 @@ pub(crate) struct Set {
     #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     keep_bytes: Option<u64>,
     /// Offloading: keep the entries up to this age on the nodes, such as 7d
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = crate::parse::milliseconds)]
     keep_age: Option<Duration>,
     /// Streams are not offloaded
     #[arg(long, conflicts_with_all = ["keep_bytes", "keep_age"])]
@@ -117,26 +117,11 @@ impl Set {
         if defaults == Defaults::new() {
             return Err(CliError::Usage("at least one setting is needed, such as --max-unfinished 10000".to_owned()));
         }
-        defaults.policy.iter().for_each(super::policy::check_backoff);
-        if self.retention.omits_references()
-            && let Some(present) = present_retention(client, &self.pattern).await?
-        {
-            confirm_references(&self.pattern, &present)?;
-        }
         let (text, mut json) = describe(self.pattern.as_bytes(), &defaults);
         let done = client.set_defaults(self.pattern, defaults).await?;
         json["replaced"] = done.existed.into();
         json["log_index"] = done.receipt.log_index.into();
         Ok(out.result(format!("{} {text}", if done.existed { "replaced" } else { "set" }), json)?)
-    }
-}
-
-/// `None` if the pattern has no retention, or if the user may not list the defaults.
-async fn present_retention(client: &Client, pattern: &str) -> Result<Option<Retention>, CliError> {
-    match client.list_defaults().await {
-        Ok(all) => Ok(all.into_iter().find(|(name, _)| name == pattern).and_then(|(_, defaults)| defaults.retention)),
-        Err(Error::Refused { .. }) => Ok(None),
-        Err(error) => Err(error.into()),
     }
 }
 
@@ -231,7 +216,9 @@ fn describe_change(change: &SettingChange) -> (String, Value) {
     let text = match (problem, entries_beyond) {
         (Some(problem), _) => format!("{owner}: cannot {verb} {setting}: {problem}"),
         (None, Some(entries @ 1..)) => {
-            format!("{owner}: {verb} {setting}; about {entries} entries exceed its limits, unless ACKED keeps them")
+            format!(
+                "{owner}: {verb} {setting}; about {entries} entries exceed its limits, unless it spares them for a group"
+            )
         }
         (None, _) if *replaces => format!("{owner}: {verb} {setting} and drop all its present options"),
         (None, _) => format!("{owner}: {verb} {setting}"),

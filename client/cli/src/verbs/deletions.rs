@@ -34,7 +34,7 @@ pub(crate) enum Deletions {
     ///
     /// Each node copies its whole store once, and needs free disk space for that copy. The nodes continue if you interrupt the command.
     Finalize {
-        /// How long to wait; a plain number is seconds. If a node has not finished by then, the exit code is 1
+        /// How long to wait. If a node has not finished by then, the exit code is 1
         #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse::duration)]
         wait: Duration,
     },

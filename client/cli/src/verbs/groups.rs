@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use millstream_client::{
-    Client, ConsumerPage, CreateGroup, EntryId, Error, GroupPage, GroupPosition, Operation, OperationResult,
+    Client, ConsumerPage, CreateGroup, EntryId, GroupPage, GroupPosition, Operation, OperationResult,
 };
 use serde_json::json;
 
@@ -91,21 +91,6 @@ pub(crate) enum Group {
 }
 
 impl Group {
-    /// Refuses to create a group at the default position if the retention would then delete the entries that wait for one.
-    pub(crate) async fn check_position(&self, client: &Client) -> Result<(), CliError> {
-        let Group::Create { stream, position: None, since: None, .. } = self else { return Ok(()) };
-        match client.get_capacity(stream).await {
-            Ok(info) if info.waits_for_group && 0 < info.length => Err(CliError::Usage(format!(
-                "entries wait for a group ({}); add the position 0 to deliver them, or the stream's last id to let the \
-                 retention delete them",
-                info.length
-            ))),
-            // The stream may not exist, or the user may lack the permission.
-            Ok(_) | Err(Error::Refused { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
-    }
-
     /// All pages of a list; `None` for the other verbs.
     pub(crate) async fn all_pages(&self, client: &Client) -> Result<Option<OperationResult>, CliError> {
         Ok(match self {
@@ -249,11 +234,11 @@ pub(crate) struct ReadGroup {
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
     #[arg(long, value_name = "BYTES", value_parser = parse::positive_bytes)]
     max_bytes: Option<u64>,
-    /// First deliver pending entries of any consumer that were returned by nack, or not delivered for at least this long, such as 5m;
-    /// a plain number is milliseconds. Each entry then shows how often it was delivered before
+    /// First deliver pending entries of any consumer that were returned by nack, or not delivered for at least this long, such as 5m.
+    /// Each entry then shows how often it was delivered before
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     claim: Option<Duration>,
-    /// If there are no entries, wait up to this long, such as 6s; a plain number is milliseconds, and 0 is an hour
+    /// If there are no entries, wait up to this long, such as 6s; 0 is an hour
     #[arg(long, value_name = "TIME", value_parser = parse::block)]
     block: Option<Duration>,
     /// Acknowledge entries on delivery (NOACK)

@@ -77,10 +77,9 @@ fn print(info: &GetKeyFieldResponse, out: &mut Output) -> Result<(), CliError> {
     Ok(out.result(lines.join("\n"), json)?)
 }
 
-/// Deletes all entries with a value of the key field, and their pending ids (XERASE)
+/// Deletes all entries with a value of the key field, with their retries, dead letters and scheduled entries (XERASE)
 ///
-/// Dead letters stay, and so do the copies that a group keeps of trimmed or redriven entries. The text stays in the nodes' files until
-/// `deletions finalize`.
+/// The text stays in the nodes' files until `deletions finalize`.
 #[derive(Args)]
 pub(crate) struct Erase {
     /// The stream, which must have a key field

@@ -11,11 +11,8 @@ use millstream_text::escape::bytes_as_text;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
-use crate::output::{Output, entry_as_json, fields_as_text, warn};
+use crate::output::{Output, entry_as_json, fields_as_text};
 use crate::{clock, parse};
-
-/// A last tick that is further ahead of this machine's clock is reported, in milliseconds.
-const CLOCK_TOLERANCE_MS: u64 = 60_000;
 
 #[derive(Subcommand)]
 pub(crate) enum Named {
@@ -58,7 +55,7 @@ pub(crate) struct Repeat {
     #[arg(value_name = "FIELD=VALUE", value_parser = parse::field, required = true)]
     fields: Vec<(String, String)>,
     /// Append at the multiples of this time, such as 15m; at least 1s
-    #[arg(long, value_name = "TIME", value_parser = parse::age)]
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     every: Option<Duration>,
     /// Append at the times of this expression, such as '30 2 * * MON-FRI'
     #[arg(long, value_name = "EXPRESSION")]
@@ -129,12 +126,6 @@ async fn list(client: &Client, stream: String, out: &mut Output) -> Result<(), C
             let fields = schedule.fields.iter().map(|field| (field.name.clone(), field.value.clone())).collect();
             let entry = Entry { id: EntryId::MIN, fields };
             out.result(as_text(schedule, &entry), as_json(schedule, &entry))?;
-            if Some(clock::now_ms() + CLOCK_TOLERANCE_MS) < schedule.last_planned_unix_ms {
-                let name = bytes_as_text(schedule.name.as_bytes());
-                warn(format_args!(
-                    "the last tick of {name} is in the future; if a clock was wrong, delete it and declare it again"
-                ));
-            }
         }
         if page.next_start.is_empty() {
             return Ok(());

@@ -27,7 +27,7 @@ pub(crate) struct Offload {
     #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     keep_bytes: Option<u64>,
     /// Keep the entries up to this age on the nodes, such as 7d
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = crate::parse::milliseconds)]
     keep_age: Option<Duration>,
     /// Bring all entries back to the nodes
     #[arg(long, conflicts_with_all = ["keep_bytes", "keep_age"])]

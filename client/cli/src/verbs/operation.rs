@@ -64,9 +64,7 @@ impl OperationVerb {
             Self::Append(append) if append.is_conditional() => return append.append_conditionally(client, out).await,
             Self::Range(range) => return range.run(client, out).await,
             Self::Info(info) => return info.run(client, out).await,
-            Self::Configure(configure) => configure.check_references(client).await?,
             Self::Group(group) => {
-                group.check_position(client).await?;
                 if let Some(list) = group.all_pages(client).await? {
                     return group.print(list, out);
                 }

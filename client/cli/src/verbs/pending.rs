@@ -155,7 +155,7 @@ pub(crate) struct Pending {
     /// Only entries of this consumer
     #[arg(long)]
     consumer: Option<String>,
-    /// Only entries that were returned by nack, or not delivered for at least this long, such as 5m; a plain number is milliseconds
+    /// Only entries that were returned by nack, or not delivered for at least this long, such as 5m
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     min_idle: Option<Duration>,
 }
@@ -236,13 +236,13 @@ pub(crate) struct Claim {
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,
-    /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
+    /// Only entries that were not delivered for at least this long, such as 5m
     #[arg(value_parser = parse::milliseconds)]
     min_idle: Duration,
     /// The ids of the entries to claim
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
-    /// Set the last delivery to this long ago, such as 5m; a plain number is milliseconds
+    /// Set the last delivery to this long ago, such as 5m
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds, conflicts_with = "time")]
     idle: Option<Duration>,
     /// Set the last delivery to this time: milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15
@@ -309,7 +309,7 @@ pub(crate) struct AutoClaim {
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,
-    /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
+    /// Only entries that were not delivered for at least this long, such as 5m
     #[arg(value_parser = parse::milliseconds)]
     min_idle: Duration,
     /// Start at this id or time, such as the cursor that the previous call printed

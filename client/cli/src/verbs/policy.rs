@@ -9,8 +9,8 @@ use millstream_client::{
 };
 use serde_json::{Value, json};
 
-use super::filter_warnings;
-use super::policy_options::{OptionName, Settings, settings_of};
+use super::filter_checks;
+use super::policy_options::{BACKOFF_DEFAULT, OptionName, Settings, keep_max_backoff, settings_of};
 use crate::clock;
 use crate::error::CliError;
 use crate::output::{Output, say, warn};
@@ -123,13 +123,16 @@ async fn set(client: &Client, stream: &str, group: &str, settings: Settings) -> 
     if policy.max_deliveries.is_some() && policy.dead_letter_stream.is_none() {
         return Err(CliError::Usage("--max-deliveries needs --dead-letter-stream".to_owned()));
     }
-    let previous = policy_if_permitted(client, stream, group).await?;
+    let mut previous = policy_if_permitted(client, stream, group).await?;
+    if let Some(previous) = &mut previous {
+        // The new policy gets this one again.
+        previous.backoff.take_if(|backoff| (backoff.min, backoff.max) == BACKOFF_DEFAULT);
+    }
     let receipt = client.set_policy(stream, group, policy.clone()).await?;
     if let Some(dropped) = dropped(previous.as_ref(), &policy, |_| true) {
         warn(format_args!("the new policy drops {dropped}. `policy update` keeps the options that are not given"));
     }
-    check_backoff(&policy);
-    filter_warnings::check_recent_entries(client, stream, &policy.filter).await;
+    filter_checks::check_recent_entries(client, stream, &policy.filter).await;
     Ok(changed("set", Some(&policy), receipt))
 }
 
@@ -152,36 +155,25 @@ async fn update(
         return Err(CliError::Usage("an option cannot be both set and removed".to_owned()));
     }
     let previous = policy_if_permitted(client, stream, group).await?;
-    // The server replaces both ends of the backoff together.
-    if keeps_max_backoff
-        && let Some(backoff) = &mut changes.backoff
-        && let Some(before) = previous.as_ref().and_then(|policy| policy.backoff)
-    {
-        backoff.max = before.max.max(backoff.min);
+    if keeps_max_backoff {
+        keep_max_backoff(&mut changes, previous.as_ref());
     }
     let receipt = client.update_policy(stream, group, changes.clone(), remove).await?;
     if let Some(dropped) = dropped(previous.as_ref(), &changes, |option| given.contains(&option)) {
         warn(format_args!("an option is replaced as a whole, so the policy drops {dropped}"));
     }
-    filter_warnings::check_recent_entries(client, stream, &changes.filter).await;
+    filter_checks::check_recent_entries(client, stream, &changes.filter).await;
     // The update is done, so a failure of this read must not make the command fail.
     let current = client.get_policy(stream, group).await.ok().and_then(|info| info.policy);
-    current.iter().for_each(check_backoff);
     Ok(changed("updated", current.as_ref(), receipt))
 }
 
-/// Warns if an entry can use up all its retries at once.
-pub(super) fn check_backoff(policy: &GroupPolicy) {
-    if policy.backoff.is_none() && Some(1) < policy.max_deliveries {
-        warn(
-            "without a backoff, an outage of a few milliseconds can turn entries into dead letters; add --min-backoff 1s \
-             --max-backoff 1m",
-        );
-    }
-}
-
 /// A user may be allowed to change a policy without being allowed to read it.
-async fn policy_if_permitted(client: &Client, stream: &str, group: &str) -> Result<Option<GroupPolicy>, CliError> {
+pub(super) async fn policy_if_permitted(
+    client: &Client,
+    stream: &str,
+    group: &str,
+) -> Result<Option<GroupPolicy>, CliError> {
     match client.get_policy(stream, group).await {
         Ok(info) => Ok(info.policy),
         Err(error) if error.reason() == Some(ErrorReason::PermissionDenied) => Ok(None),

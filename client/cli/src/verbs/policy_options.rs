@@ -7,16 +7,19 @@ use millstream_client::{FieldCondition, FieldTest, Policy, PolicyOption, RateLim
 use millstream_text::escape::{bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 
-use super::filter_warnings;
+use super::filter_checks;
 use crate::error::CliError;
 use crate::parse;
 
+/// The minimum and the maximum that the store gives a policy without a backoff.
+pub(super) const BACKOFF_DEFAULT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// Deliver an entry again if it is not acknowledged within this time, such as 30s; a plain number is milliseconds
+    /// Deliver an entry again if it is not acknowledged within this time, such as 30s
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     lease: Option<Duration>,
-    /// The pause after the first failed delivery, such as 1s; a plain number is milliseconds
+    /// The pause after the first failed delivery; 0s is no pause [default: 1s, which doubles up to 1m]
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     min_backoff: Option<Duration>,
     /// Double the pause after each further failed delivery, up to this time [default: the minimum]
@@ -47,7 +50,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "N", requires = "circuit_breaker_pause")]
     circuit_breaker_failures: Option<u64>,
     /// While the deliveries are stopped, try one entry after each such pause, such as 30s
-    #[arg(long, value_name = "TIME", requires = "circuit_breaker_failures", value_parser = parse::age)]
+    #[arg(long, value_name = "TIME", requires = "circuit_breaker_failures", value_parser = parse::milliseconds)]
     circuit_breaker_pause: Option<Duration>,
     /// Deliver only entries in which the field has this value; the others count as acknowledged. The filter options can
     /// be repeated, and all must match
@@ -82,7 +85,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "N")]
     lookahead: Option<u64>,
     /// Move an entry to the dead-letter stream instead of delivering it for the first time this long after its append, such as 10m
-    #[arg(long, value_name = "TIME", value_parser = parse::age)]
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     max_wait: Option<Duration>,
     /// The same for an entry that is past the time in this field, in milliseconds since the Unix epoch
     #[arg(long, value_name = "FIELD")]
@@ -103,7 +106,7 @@ fn rate(text: &str) -> Result<RateLimit, String> {
     let (entries, period) = text.split_once('/').ok_or(FORMS)?;
     let entries = entries.parse().map_err(|_| FORMS)?;
     let count = if period.starts_with(char::is_alphabetic) { "1" } else { "" };
-    Ok(RateLimit::new(entries, parse::age(&format!("{count}{period}"))?))
+    Ok(RateLimit::new(entries, parse::milliseconds(&format!("{count}{period}"))?))
 }
 
 impl Settings {
@@ -111,7 +114,7 @@ impl Settings {
         self.max_backoff.is_some()
     }
 
-    /// Fails with [`CliError::Usage`] if the filter requires two values of one field.
+    /// Fails with [`CliError::Usage`] if the filter is probably a mistake.
     pub(crate) fn policy(self) -> Result<Policy, CliError> {
         let mut policy = Policy::new();
         if let Some(min) = self.min_backoff {
@@ -142,7 +145,7 @@ impl Settings {
         for field in self.filter_exists {
             policy = policy.filter(FieldCondition::exists(field));
         }
-        filter_warnings::check_syntax(&policy.filter);
+        filter_checks::check_syntax(&policy.filter)?;
         policy.lease = self.lease;
         policy.jitter_percent = self.jitter;
         policy.max_deliveries = self.max_deliveries;
@@ -157,6 +160,14 @@ impl Settings {
         policy.max_wait = self.max_wait;
         policy.deadline_field = self.deadline_field.map(Into::into);
         Ok(policy)
+    }
+}
+
+/// Completes a --min-backoff that was given alone, because the store replaces both ends of the backoff together.
+pub(super) fn keep_max_backoff(changes: &mut Policy, previous: Option<&Policy>) {
+    if let Some(backoff) = changes.backoff.as_mut().filter(|backoff| !backoff.min.is_zero()) {
+        let max = previous.and_then(|policy| policy.backoff).map_or(BACKOFF_DEFAULT.1, |before| before.max);
+        backoff.max = max.max(backoff.min);
     }
 }
 
@@ -284,4 +295,17 @@ fn describe_filter(filter: &[FieldCondition]) -> Option<(String, Value)> {
         objects.push(json!({ "field": bytes_as_json(&condition.field), key: value }));
     }
     Some((texts.join(" and "), objects.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use millstream_streams::Backoff;
+
+    use super::*;
+
+    #[test]
+    fn the_default_backoff_is_that_of_the_store() {
+        let Backoff { min_ms, max_ms } = Backoff::DEFAULT;
+        assert_eq!(BACKOFF_DEFAULT, (Duration::from_millis(min_ms), Duration::from_millis(max_ms)));
+    }
 }

@@ -133,7 +133,7 @@ pub(crate) struct Read {
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
     #[arg(long, value_name = "BYTES", value_parser = parse::positive_bytes)]
     max_bytes: Option<u64>,
-    /// If there are no entries, wait up to this long, such as 6s; a plain number is milliseconds, and 0 is an hour
+    /// If there are no entries, wait up to this long, such as 6s; 0 is an hour
     #[arg(long, value_name = "TIME", value_parser = parse::block)]
     block: Option<Duration>,
 }
@@ -171,11 +171,13 @@ impl Verb for Read {
 }
 
 /// Prints entries as they are appended, until interrupted
+///
+/// It fails if entries were trimmed before it has read them.
 #[derive(Args)]
 pub(crate) struct Tail {
     /// The stream; it need not exist yet
     stream: String,
-    /// Start after this id instead of with new entries
+    /// Start after this id instead of with new entries; 0 starts with the oldest entry that the stream has
     #[arg(long, value_name = "ID", value_parser = parse::position)]
     after: Option<EntryId>,
     /// Start at this time: 10m is ten minutes ago; 2026-12-26 and 2026-12-26T09:15 are local time
@@ -186,6 +188,9 @@ pub(crate) struct Tail {
     /// End after N entries; with --where, N that match
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
+    /// Continue after entries that were trimmed before they were read
+    #[arg(long)]
+    skip_trims: bool,
 }
 
 impl Tail {
@@ -199,9 +204,11 @@ impl Tail {
     }
 
     async fn follow(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { stream, after, since, filter, count } = self;
+        let Self { stream, after, since, filter, count, skip_trims } = self;
         let mut left = count.unwrap_or(u64::MAX);
         let mut after = since.map(parse::before).or(after);
+        // A tail from the oldest entry has not missed what was trimmed before it began.
+        let (mut begins_with_oldest, mut trimmed_before) = (after == Some(EntryId::MIN), None);
         loop {
             let read = match after {
                 Some(id) => millstream_client::Read::new().after(&stream, id).wait(TAIL_WAIT),
@@ -222,6 +229,12 @@ impl Tail {
                 Err(error) => return Err(error.into()),
             };
             for answer in answers {
+                if std::mem::take(&mut begins_with_oldest) {
+                    trimmed_before = answer.trimmed_id;
+                }
+                if let Some(trimmed_id) = answer.trimmed_id.filter(|id| !skip_trims && trimmed_before < Some(*id)) {
+                    return Err(CliError::Trimmed(trimmed_id));
+                }
                 for entry in answer.entries.iter().filter(|entry| filter.matches(entry)) {
                     out.entry(None, entry)?;
                     left -= 1;

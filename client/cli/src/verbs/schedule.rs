@@ -32,7 +32,7 @@ pub(crate) enum Schedule {
         /// Fields of the entry, in this order
         #[arg(value_name = "FIELD=VALUE", value_parser = parse::field, required = true)]
         fields: Vec<(String, String)>,
-        /// Append the entry after this time, such as 15m; a plain number is milliseconds
+        /// Append the entry after this time, such as 15m
         #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
         delay: Option<Duration>,
         /// Append the entry at this time: milliseconds since the Unix epoch, or a date such as 2026-12-26T09:15. A time

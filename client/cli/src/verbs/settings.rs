@@ -3,22 +3,18 @@
 use std::time::Duration;
 
 use clap::Args;
-use millstream_client::{
-    Client, ConfigureStream, EntryId, Error, Operation, OperationResult, Retention, StreamSettings,
-};
-use millstream_text::escape;
+use millstream_client::{ConfigureStream, EntryId, Operation, OperationResult, Retention, StreamSettings};
 use serde_json::{Value, json};
 
-use crate::confirm;
 use crate::error::CliError;
-use crate::output::{Output, warn};
+use crate::output::Output;
 use crate::parse::{self, References};
 use crate::verb::{Verb, mismatch};
 
 /// Changes a stream's settings: retention, and idempotent production as with XCFGSET
 ///
-/// Settings that are not given are unchanged, but retention is replaced as a whole: give all its limits. Entries beyond
-/// the limits are removed within about a second.
+/// Settings that are not given are unchanged, but the limits of the retention are replaced together: give all of them. Entries beyond
+/// the limits are removed within about a second, unless a group still needs them.
 #[derive(Args)]
 #[command(group = clap::ArgGroup::new("setting").multiple(true).required(true).args([
     "maxlen", "minid", "max_age", "max_bytes", "no_retention", "idempotency_duration", "idempotency_keys",
@@ -33,9 +29,9 @@ pub(crate) struct Configure {
     retention: RetentionArgs,
     /// How long idempotency keys are remembered, in whole seconds from 1s to 1d; initially 100s. A new value discards
     /// all keys of the stream
-    #[arg(long, value_name = "TIME", value_parser = parse::age)]
+    #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     idempotency_duration: Option<Duration>,
-    /// Number of idempotency keys remembered for each producer, 1 to 10,000; initially 100. A new value discards all
+    /// Number of idempotency keys remembered for each producer, 1 to 10,000; initially 10,000. A new value discards all
     /// keys of the stream
     #[arg(long, value_name = "N")]
     idempotency_keys: Option<u32>,
@@ -51,13 +47,14 @@ pub(crate) struct RetentionArgs {
     #[arg(long, value_name = "ID", value_parser = parse::id_or_date)]
     minid: Option<EntryId>,
     /// Retention: remove entries whose id's millisecond part is older than this: 500ms, 100s, 15m, 12h, 7d
-    #[arg(long, value_name = "AGE", value_parser = parse::age)]
+    #[arg(long, value_name = "AGE", value_parser = parse::milliseconds)]
     max_age: Option<Duration>,
     /// Retention: keep at most this many bytes; an entry counts as its packed fields and 16 bytes
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes::<u64>)]
     max_bytes: Option<u64>,
     /// Retention: `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
-    /// `acked` removes neither [default: keep]
+    /// `acked` removes neither, and nothing while the stream has no group [default: as before; at first, entries that a group still
+    /// needs are spared]
     #[arg(long, value_enum, requires = "bound")]
     references: Option<References>,
     /// Disable retention
@@ -69,46 +66,9 @@ impl RetentionArgs {
     /// `None` if no flag is given.
     pub(crate) fn retention(&self) -> Option<Retention> {
         let Self { maxlen: max_length, minid: min_id, max_age, max_bytes, references, no_retention } = *self;
-        let retention =
-            Retention { max_length, min_id, max_age, max_bytes, references: references.unwrap_or_default().into() };
+        let references = references.map(Into::into).unwrap_or_default();
+        let retention = Retention { max_length, min_id, max_age, max_bytes, references };
         (no_retention || retention != Retention::default()).then_some(retention)
-    }
-
-    /// Whether the flags give limits, but do not say what happens to unfinished entries.
-    pub(crate) fn omits_references(&self) -> bool {
-        self.retention().is_some() && !self.no_retention && self.references.is_none()
-    }
-}
-
-/// Asks before a retention loses `acked` only because the flag is missing. Without a terminal it warns, so that scripts continue.
-///
-/// `owner` is the stream or the pattern that has the `present` retention.
-pub(crate) fn confirm_references(owner: &str, present: &Retention) -> Result<(), CliError> {
-    if present.references != millstream_client::References::Acked {
-        return Ok(());
-    }
-    warn(format_args!(
-        "the new retention of {} drops `--references acked`, so it also deletes unread and pending entries. Repeat that flag to keep them",
-        escape::line(owner)
-    ));
-    match confirm::ask("Replace the retention?")? {
-        Some(false) => Err(CliError::Usage("nothing was changed".to_owned())),
-        Some(true) | None => Ok(()),
-    }
-}
-
-impl Configure {
-    /// See [`confirm_references`].
-    pub(crate) async fn check_references(&self, client: &Client) -> Result<(), CliError> {
-        if !self.retention.omits_references() {
-            return Ok(());
-        }
-        match client.get_stream_settings(&self.stream).await {
-            Ok(settings) => confirm_references(&self.stream, &settings.retention),
-            // The stream may not exist, or the user may lack the permission.
-            Err(Error::Refused { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
     }
 }
 
@@ -171,7 +131,12 @@ pub(crate) fn retention_as_text(retention: &Retention) -> String {
     if bounds.is_empty() {
         return "none".to_owned();
     }
-    format!("{}; references: {}", bounds.join(", "), references_as_text(*references))
+    match references {
+        millstream_client::References::Unspecified => {
+            format!("{}; spares unread and pending entries", bounds.join(", "))
+        }
+        named => format!("{}; references: {}", bounds.join(", "), references_as_text(*named)),
+    }
 }
 
 pub(crate) fn idempotency_as_text(config: &StreamSettings) -> String {
@@ -180,8 +145,34 @@ pub(crate) fn idempotency_as_text(config: &StreamSettings) -> String {
 
 fn references_as_text(references: millstream_client::References) -> &'static str {
     match references {
+        millstream_client::References::Unspecified => "default",
         millstream_client::References::Keep => "keep",
         millstream_client::References::Delete => "delete",
         millstream_client::References::Acked => "acked",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        args: RetentionArgs,
+    }
+
+    #[test]
+    fn a_retention_has_references_only_if_they_are_named() {
+        for (flags, expected) in [
+            ("configure --maxlen=10", "10 entries; spares unread and pending entries"),
+            ("configure --maxlen=10 --references=keep", "10 entries; references: keep"),
+            ("configure --no-retention", "none"),
+        ] {
+            let retention = Flags::parse_from(flags.split(' ')).args.retention().expect(flags);
+            assert_eq!(retention_as_text(&retention), expected);
+        }
     }
 }

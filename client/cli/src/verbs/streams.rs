@@ -41,7 +41,7 @@ impl Verb for Delete {
     }
 }
 
-/// Cancels jobs by their ids, whether they are unread, wait for a retry, or are running (XDELEX DELREF)
+/// Cancels jobs by their ids, whether they are unread, wait for a retry, are running, or are dead letters (XDELEX DELREF)
 ///
 /// It deletes the entries for all groups. A running handler is told within about a second, and its result is not stored. For entries that
 /// are not appended yet, use `schedule cancel`.

@@ -56,10 +56,10 @@ async fn entries_are_scheduled_listed_and_cancelled() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     assert_eq!(stdout(&node, "schedule add s a=b --delay 2m --output text"), "1-3\n");
-    let (added, _) = warned(&node, "schedule add s a=b --at 17");
+    let (added, _) = warned(&node, "schedule add s a=b --at 0");
     assert_eq!(added, "{\"stream\":\"s\",\"ticket\":\"1-3\",\"due_ms\":1,\"log_index\":0,\"duplicate\":false}\n");
     let requests = cluster.delivery_requests();
-    assert!(requests[0].contains("DelayMs(120000)") && requests[1].contains("UnixMs(17)"), "{requests:?}");
+    assert!(requests[0].contains("DelayMs(120000)") && requests[1].contains("UnixMs(0)"), "{requests:?}");
     assert_eq!(stdout(&node, "schedule list s --output text"), "1-1 n=\"\\u{1b}\"\n1-2 n=\"\\u{1b}\"\n");
     let first = stdout(&node, "schedule list s --count 1");
     assert_eq!(first, "{\"ticket\":\"1-1\",\"due_ms\":1,\"fields\":[[\"n\",\"\\u001b\"]]}\n");
@@ -128,17 +128,37 @@ async fn update_names_only_its_options() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn doubtful_times_keep_their_meaning_and_cause_a_warning() {
+async fn a_queue_is_declared_with_the_named_options_alone() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
-    let (set, warning) = warned(&node, "policy set s g --lease 30");
-    assert_eq!(set, "{\"log_index\":0,\"policy\":{\"lease_ms\":30}}\n");
-    assert_eq!(warning, "millstream: warning: 30 has no unit, so it is milliseconds: write 30ms, or 30s for seconds\n");
-    assert!(warned(&node, "schedule add s a=b --delay 15").1.contains("write 15ms, or 15s"));
-    let (_, warning) = warned(&node, "schedule add s a=b --at 1798400000");
-    assert!(warning.contains("means 1970-01-2") && warning.contains("write 1798400000000"), "{warning}");
-    let requests = cluster.delivery_requests();
-    assert!(requests[0].contains("DelayMs(15)") && requests[1].contains("UnixMs(1798400000)"), "{requests:?}");
+    assert_eq!(stdout(&node, "queue declare s g"), "{\"changed\":true}\n");
+    assert_eq!(cluster.policy_request().0, Some(pb::Policy::default()));
+    assert_eq!(stdout(&node, "queue declare s g --max-deliveries 3 --delete-finished --output text"), "declared\n");
+    assert_eq!(cluster.policy_request().0, Some(pb::Policy { max_deliveries: Some(3), ..Default::default() }));
+    let deletes: Vec<_> = cluster.delivery_requests().iter().map(|it| it.contains("delete_finished: true")).collect();
+    assert_eq!(deletes, [false, true]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_minimum_backoff_keeps_the_maximum_unless_it_asks_for_no_pause() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.script("tcp", "get_policy", [Step::Refuse(ErrorReason::GroupNotFound, &[])]);
+    for (arguments, min_ms, max_ms) in [
+        ("queue declare s g --min-backoff 5s", 5_000, 60_000),
+        ("policy update s g --min-backoff 0s", 0, 0),
+        ("policy set s g --min-backoff 1s --max-backoff 1m", 1_000, 60_000),
+    ] {
+        stdout(&node, arguments);
+        assert_eq!(cluster.policy_request().0.and_then(|policy| policy.backoff), Some(pb::Backoff { min_ms, max_ms }));
+    }
+    // A policy without a backoff gets that one again, so there is no warning that it is dropped.
+    stdout(&node, "policy set s g --lease 1s");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doubtful_times_keep_their_meaning_and_cause_a_warning() {
+    let node = Cluster::default().start_tcp().await;
     assert!(warned(&node, "schedule add s a=b --at 2020-01-01").1.contains("is in the past"));
     assert!(warned(&node, "group set-id s g --since 2999-01-01").1.contains("skips all entries until then"));
     for quiet in ["schedule add s a=b --at 2999-01-01", "schedule add s a=b --at now", "group set-id s g --since now"] {
@@ -163,7 +183,13 @@ async fn wrong_usage_is_refused_before_any_call() {
         (&["policy", "update", "s", "g"], "--remove"),
         (&["policy", "update", "s", "g", "--lease", "1s", "--remove", "lease"], "both set and removed"),
         (&["schedule", "add", "s", "a=b"], "--delay"),
-        (&["schedule", "add", "s", "a=b", "--delay", "1", "--at", "1"], "cannot be used with"),
+        (&["schedule", "add", "s", "a=b", "--delay", "1s", "--at", "0"], "cannot be used with"),
+        (&["schedule", "add", "s", "a=b", "--delay", "15"], "write 15s for seconds, or 15ms for milliseconds"),
+        (&["schedule", "add", "s", "a=b", "--at", "1798400000"], "write 1798400000000"),
+        (&["policy", "set", "s", "g", "--lease", "30"], "write 30s"),
+        (&["info", "s", "--timeout", "5"], "write 5s"),
+        (&["queue", "declare", "s", "g", "--filter", "type!=refund"], "a field named `type!`"),
+        (&["policy", "update", "s", "g", "--filter", "region=eu,uk"], "--filter-one-of"),
         (&["bench", "consume", "--rate", "5"], "--window"),
         (&["consume", "s", "g", "--exec", "cat", "--exec-timeout", "0"], "more than 0"),
         (&["consume", "s", "g", "--exec", " "], "empty"),
@@ -179,17 +205,10 @@ async fn wrong_usage_is_refused_before_any_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn doubtful_filters_cause_a_warning() {
+async fn a_filter_that_matches_no_recent_entry_causes_a_warning() {
     let node = Cluster::default().start_tcp().await;
     stdout(&node, "policy set s g --filter n=4");
-    for (filter, advice) in [
-        ("type!=refund", "a field named `type!`"),
-        ("region=eu,uk", "--filter-one-of"),
-        ("n=9", "none of the last 2 entries"),
-    ] {
-        let (_, warning) = warned(&node, &format!("policy update s g --filter {filter}"));
-        assert!(warning.contains(advice), "{warning}");
-    }
+    assert!(warned(&node, "policy update s g --filter n=9").1.contains("none of the last 2 entries"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -353,7 +372,10 @@ async fn a_missing_lease_or_program_uses_up_no_delivery() {
     cluster.provide(&["a", "b"]);
     cluster.script("tcp", "consume", [Step::Refuse(ErrorReason::InvalidArgument, &[("field", "group")])]);
     let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "cat"]);
-    assert!(code == 1 && stderr.contains("millstream policy set STREAM GROUP --lease"), "{stderr}");
+    assert!(code == 1 && stderr.contains("millstream queue declare STREAM GROUP"), "{stderr}");
+    cluster.script("tcp", "consume", [Step::Refuse(ErrorReason::GroupNotFound, &[])]);
+    let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "cat"]);
+    assert!(code == 1 && stderr.contains("millstream queue declare STREAM GROUP"), "{stderr}");
 
     let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "cat | no-such-program"]);
     assert!(code == 2 && stderr.contains("a program is missing"), "{stderr}");

@@ -24,7 +24,7 @@ pub(crate) struct Load {
           value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: Vec<u32>,
     /// Duration of each measurement, such as 2m; a plain number is seconds
-    #[arg(long, value_name = "TIME", default_value = "5", value_parser = parse::duration)]
+    #[arg(long, value_name = "TIME", default_value = "5", value_parser = parse::seconds)]
     seconds: Duration,
     /// Open loop: start this many calls per second, whether or not earlier ones have returned, and measure latency from
     /// the intended start. By default, each client starts its next call when the last one has returned

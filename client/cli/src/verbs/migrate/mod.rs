@@ -59,7 +59,7 @@ pub(crate) struct Migrate {
     /// Keep copying while the application runs. Enter or SIGUSR1 starts the final step, which copies the rest and compares
     #[arg(long)]
     follow: bool,
-    /// With --follow: the pause between two passes over all keys; a plain number is seconds
+    /// With --follow: the pause between two passes over all keys
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = parse::duration, requires = "follow")]
     interval: Duration,
     /// With --follow: the final step counts the entries that earlier passes have compared, instead of reading them again.

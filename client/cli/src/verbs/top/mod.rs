@@ -39,7 +39,7 @@ for which max-write-rate delays them, as a sum of all nodes.";
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Top {
-    /// Time between two updates, at least 100ms; a plain number is seconds
+    /// Time between two updates, at least 100ms
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval)]
     interval: Duration,
     /// Only streams whose names have this prefix

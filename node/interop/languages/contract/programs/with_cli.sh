@@ -40,7 +40,7 @@ case $1 in
     perform $(parse)
     ;;
   work)
-    limit=--exec-timeout=$5
+    limit=--exec-timeout=$5s
     [ "$5" != 0 ] || limit=
     export WORKER=$$ PROGRAM="$0"
     # shellcheck disable=SC2016 # for the shell of the command

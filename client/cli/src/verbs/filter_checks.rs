@@ -1,32 +1,33 @@
-//! Warns of a filter that is valid, but probably makes a group skip the entries that the user wants.
+//! Finds a filter that is valid, but probably makes a group skip the entries that the user wants.
 
 use millstream_client::{Client, Entry, FieldCondition, FieldTest, Range};
 use millstream_text::escape::bytes_as_text;
 
+use crate::error::CliError;
 use crate::output::warn;
 
 const RECENT_ENTRIES: u32 = 1_000;
 
-/// Warns of operators, lists and wildcards, which a filter takes literally.
-pub(super) fn check_syntax(filter: &[FieldCondition]) {
-    filter.iter().filter_map(doubt).for_each(warn);
+/// Refuses operators, lists and wildcards. A filter takes them literally, so the group would count all entries as acknowledged.
+pub(super) fn check_syntax(filter: &[FieldCondition]) -> Result<(), CliError> {
+    filter.iter().find_map(doubt).map_or(Ok(()), |problem| Err(CliError::Usage(problem)))
 }
 
 fn doubt(condition: &FieldCondition) -> Option<String> {
     let field = bytes_as_text(&condition.field);
     if let Some(b'!' | b'<' | b'>' | b'~' | b' ') = condition.field.last() {
         return Some(format!(
-            "the filter tests a field named `{field}`; write FIELD=VALUE, as there is no !=, <= or >="
+            "the filter would test a field named `{field}`; write FIELD=VALUE, as there is no !=, <= or >="
         ));
     }
     let FieldTest::Equals(value) = &condition.test else { return None };
     let advice = match &value[..] {
-        [b'=', ..] => "write FIELD=VALUE with one equals sign",
-        [.., b'*'] => "for the start of a value, use --filter-prefix",
+        [b'=', ..] => "write FIELD=VALUE with one equals sign, or use --filter-one-of for this very value",
+        [.., b'*'] => "for the start of a value, use --filter-prefix, and for this very value --filter-one-of",
         _ if value.contains(&b',') || value.contains(&b'|') => "for several values, use --filter-one-of FIELD=A,B",
         _ => return None,
     };
-    Some(format!("the filter requires that `{field}` is exactly `{}`; {advice}", bytes_as_text(value)))
+    Some(format!("the filter would require that `{field}` is exactly `{}`; {advice}", bytes_as_text(value)))
 }
 
 /// Warns if the stream has entries, and the filter matches none of the newest.
