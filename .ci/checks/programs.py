@@ -70,7 +70,7 @@ def hidden_options(program: Path, verbs: list[str], shown: list[str], of_program
     """The facts about the connection options that a verb accepts without showing them."""
     for flag in CONNECTION_OPTIONS.get(program.name, []):
         # An unknown flag is an error even before --help.
-        if f"{flag} VALUE" not in shown and help_of(program, [*verbs, f"{flag}=1"]) is not None:
+        if f"{flag} VALUE" not in shown and help_of(program, [*verbs, f"{flag}=0"]) is not None:
             yield from (fact for fact in of_program if fact.startswith(f"{flag} "))
 
 

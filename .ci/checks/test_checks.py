@@ -101,7 +101,7 @@ class Checks(unittest.TestCase):
         for name, edits in changes.items():
             program = self.folder / name
             real, script = shlex.quote(str(PROGRAMS / name)), shlex.quote(";".join(edits))
-            refusal = '[ "$1 $2" != "certs --timeout=1" ] || exit 2'
+            refusal = '[ "$1 $2" != "certs --timeout=0" ] || exit 2'
             program.write_text(f'#!/bin/sh\n{refusal}\n{real} "$@" | {shutil.which("sed")} {script}\n')
             program.chmod(0o755)
         self.expect(
