@@ -14,7 +14,7 @@ use millstream_node_config::{self as config, Config, Security};
 use millstream_node_metrics::{Counted, Metrics, Traces};
 use millstream_node_network::{NetworkOptions, raft_service, server_builder};
 use millstream_node_replica::{self as replica, Replica, ReplicaParts, StateProbe};
-use millstream_node_resp::Subscribers;
+use millstream_node_resp::RedisClients;
 use millstream_node_service::{LeaderCalls, Service, operations};
 use millstream_node_storage::{self as storage, DataDir, DataDirError, Wal, WalError, WalOptions};
 use millstream_node_transport::{ConnectionLimits, Port, Role, Secrets, SecureNet, Tls, TlsError, grpc, http1};
@@ -85,7 +85,7 @@ pub struct Server {
     stop: watch::Sender<bool>,
     listeners: Vec<JoinHandle<()>>,
     /// `None` without a RESP server.
-    subscribers: Option<Subscribers>,
+    redis_clients: Option<RedisClients>,
 }
 
 // `start` and `shutdown` return boxed futures: the code behind an `async fn` is compiled again in every program that calls
@@ -271,7 +271,7 @@ impl Server {
                 clients_stopping.clone(),
             )
         });
-        let (resp_listener, subscribers) = resp.unzip();
+        let (resp_listener, redis_clients) = resp.unzip();
         let http_listener = http.map(|incoming| crate::http::serve(metrics_page, scrapers, incoming, stopping.clone()));
         let console_listener = console.map(|incoming| {
             let answer = millstream_node_console::handler(admin.clone().for_streaming_calls(), console_options);
@@ -287,7 +287,7 @@ impl Server {
             audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
-        Ok(Self { archiver, wal, stop, listeners, subscribers })
+        Ok(Self { archiver, wal, stop, listeners, redis_clients })
     }
 
     pub fn replica(&self) -> &Replica {
@@ -309,14 +309,14 @@ impl Server {
         self.replica().failed().await
     }
 
-    /// Stops cleanly: disconnects the subscribers, refuses new calls, hands over the leadership, writes a checkpoint and flushes the log.
+    /// Stops cleanly: disconnects the Redis clients, refuses new calls, hands over the leadership, writes a checkpoint and flushes the log.
     pub fn shutdown(self) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(self.stop_node())
     }
 
     async fn stop_node(self) -> io::Result<()> {
-        if let Some(subscribers) = self.subscribers {
-            subscribers.withdraw().await;
+        if let Some(clients) = self.redis_clients {
+            clients.disconnect().await;
         }
         let stopped = self.archiver.shutdown().await;
         self.stop.send_replace(true);

@@ -53,6 +53,11 @@ pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
     }
 }
 
+/// Returns true for an error that the state of the node or the cluster has caused, and not the request.
+pub(crate) fn is_unavailable(reply: &Resp) -> bool {
+    matches!(outcome_of(reply), metrics::Outcome::Unavailable | metrics::Outcome::Unknown)
+}
+
 /// The error for a command that failed. The code shows whether it may have been executed: only after UNKNOWN.
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {
@@ -73,7 +78,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
         Error::Denied(denied) => self::denied(denied),
         Error::Unavailable(unavailable) => match unavailable {
             Unavailable::NoLeader | Unavailable::NotLeader(_) => LEADER_NOT_FOUND.into(),
-            Unavailable::NotReady => "LOADING this node is starting, stopping or far behind; nothing was done".into(),
+            Unavailable::NotReady => "LOADING this node is starting or far behind; nothing was done".into(),
             Unavailable::CommitUnknown(problem) => {
                 format!("UNKNOWN nobody knows whether this was done, or will be: {problem}")
             }

@@ -27,18 +27,28 @@ use millstream_node_world::{BoxedIo, Incoming, World, spawn};
 use server::Server;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 
 /// How long a node that was removed from its cluster waits until that no longer counts its subscribers.
 const LAST_REPORT_TIME_MAX: Duration = Duration::from_millis(250);
+/// How long a node that stops waits for the requests in progress, and how often it looks.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(2);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The subscribers of a RESP server.
-pub struct Subscribers(Arc<Server>);
+/// The clients of a RESP server.
+pub struct RedisClients(Arc<Server>);
 
-impl Subscribers {
-    /// Disconnects them, and waits at most 2 s until the cluster no longer counts them. That needs a log entry, so a node must call
-    /// this before it stops its replica.
-    pub async fn withdraw(self) {
+impl RedisClients {
+    /// Disconnects the subscribers, and waits at most 2 s until the cluster no longer counts them. Then it ends the other connections after
+    /// their replies, so that no client has to guess an outcome. Both need the log, so a node must call this before it stops its replica.
+    pub async fn disconnect(self) {
         self.0.subscriber_reports.withdraw().await;
+        let (clients, end) = (&self.0.clients, Instant::now() + DRAIN_TIME_MAX);
+        clients.stop();
+        // Blocked calls end with the replica.
+        while clients.blocked() < clients.count() && Instant::now() < end {
+            tokio::time::sleep(DRAIN_INTERVAL).await;
+        }
     }
 }
 
@@ -52,11 +62,11 @@ pub fn serve(
     incoming: Incoming,
     sentinel: Option<Incoming>,
     stop: watch::Receiver<bool>,
-) -> (JoinHandle<()>, Subscribers) {
+) -> (JoinHandle<()>, RedisClients) {
     let server = Server::new(service, world, options, keepalive);
     server.service.node().set_redis_server(Arc::<Server>::downgrade(&server));
     let is_advertised = server.options.advertise.is_some();
-    let subscribers = Subscribers(server.clone());
+    let clients = RedisClients(server.clone());
     let listener = spawn(async move {
         let serve_sentinel = async {
             if let Some(incoming) = sentinel {
@@ -73,7 +83,7 @@ pub fn serve(
             () = server.discovery.announce_changes(&server.options.sentinel_name), if is_advertised => {}
         }
     });
-    (listener, subscribers)
+    (listener, clients)
 }
 
 /// Serves the connections of the Redis port until `stop` is set, and waits for their end.

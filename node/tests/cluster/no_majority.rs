@@ -202,7 +202,22 @@ fn a_node_that_starts_without_a_majority_answers_loading_except_to_cluster_clien
         });
         cluster.boot(2).expect("it starts");
         assert_eq!(run(Redis::connect(&cluster, 2).ask("SET k v")), expected);
+        let info = run(Redis::connect(&cluster, 2).ask("INFO persistence"));
+        assert_eq!(info.contains("loading:1"), expected == LOADING, "{info}");
     }
+}
+
+#[test]
+fn a_node_that_stops_closes_a_connection_instead_of_answering_with_an_error() {
+    let mut cluster = Cluster::start(3, waiting(Duration::from_secs(60)));
+    let (survivor, others) = follower_and_others(&cluster);
+    run(when_served(&cluster, survivor, "SET k v"));
+    let mut client = Redis::connect(&cluster, survivor);
+    others.iter().for_each(|id| cluster.kill(*id));
+    run(client.send_lines(&["ECHO first", "INCR n", "ECHO last"]));
+    assert_eq!(run(client.reply()), r#""first""#);
+    cluster.stop(survivor);
+    assert_eq!(run(client.reply()), "closed");
 }
 
 #[test]

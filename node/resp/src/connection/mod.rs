@@ -43,7 +43,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node_access::{Caller, Denied, Protocol};
-use millstream_node_config::{RespMode, RespOptions};
+use millstream_node_config::RespOptions;
 use millstream_node_service as service;
 use millstream_node_service::Unavailable;
 use millstream_node_world::{BoxedIo, return_to_runtime};
@@ -142,6 +142,8 @@ pub(crate) struct Connection {
     /// No command has been executed yet.
     is_new: bool,
     pub(crate) closing: bool,
+    /// It closes without the reply to a request, so the client would take any further reply for that one.
+    lacks_reply: bool,
     /// It closes because its user may not have it.
     pub(crate) is_refused: bool,
     /// The node has ended a blocking call, which the client will repeat as soon as the connection closes.
@@ -187,6 +189,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         barrier: None,
         is_new: true,
         closing: false,
+        lacks_reply: false,
         is_refused: false,
         delays_closing: false,
         current_bytes: 0,
@@ -320,17 +323,21 @@ impl Connection {
         self.closing = true;
     }
 
-    /// The reply to a request that has failed. Cluster clients always need CLUSTERDOWN, to look for another node.
+    /// The reply to a request that has failed.
     pub(crate) fn failed(&self, error: &service::Error) -> Resp {
         let is_loading =
             matches!(error, service::Error::Unavailable(Unavailable::NoLeader | Unavailable::NotLeader(_)))
-                && self.server.options.mode != RespMode::Cluster
-                && self.server.outage.may_have_reconnected(self.connected_at);
+                && self.server.is_loading(self.connected_at);
         if is_loading { Resp::Error(errors::LEADER_STILL_NOT_FOUND.into()) } else { errors::failed(error) }
     }
 
-    /// Replies, unless CLIENT REPLY says otherwise.
+    /// Replies, unless CLIENT REPLY says otherwise. A node that stops closes the connection instead of reporting that, as Redis does:
+    /// clients repeat their requests after they have connected again, but give an error to the program.
     fn reply(&mut self, reply: Resp) {
+        if self.lacks_reply || errors::is_unavailable(&reply) && !self.server.service.node().is_ready() {
+            (self.closing, self.lacks_reply) = (true, true);
+            return;
+        }
         let mut advised = None;
         if reply.is_error() {
             self.count_error(&reply);

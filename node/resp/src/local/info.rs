@@ -10,6 +10,7 @@ use millstream_node_service::{DatabaseFigures, Leadership, RedisServer, Role, Va
 use millstream_streams::ClusterLimit;
 use millstream_streams::SubscriptionKind;
 use millstream_streams::redis::arguments::is_word;
+use tokio::time::Instant;
 
 use super::role;
 use crate::server::Server;
@@ -152,7 +153,8 @@ fn memory_with_limit(server: &Server, limit: u64) -> String {
 fn persistence(server: &Server) -> String {
     let status = server.service.node().status();
     lines(&[
-        ("loading", "0".into()),
+        // ioredis holds back its commands until this is 0.
+        ("loading", u8::from(server.is_loading(Instant::now())).to_string()),
         ("aof_enabled", "1".into()),
         ("aof_last_write_status", "ok".into()),
         ("millstream_last_log_index", status.last_log_index.to_string()),

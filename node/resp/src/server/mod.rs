@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use millstream_node_config::RespOptions;
+use millstream_node_config::{RespMode, RespOptions};
 use millstream_node_service::Service;
 use millstream_node_world::{World, spawn};
 use tokio::time::Instant;
@@ -96,6 +96,12 @@ impl Server {
         let values = self.service.node().value_figures();
         *self.statistics.expired_before.lock() = (values.expired_keys, values.expired_fields);
         self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
+    }
+
+    /// Returns true if the node must look like a Redis that restarts to a client that has connected at this time: see [`outage`]. Cluster
+    /// clients always need CLUSTERDOWN, to look for another node.
+    pub(crate) fn is_loading(&self, connected_at: Instant) -> bool {
+        self.options.mode != RespMode::Cluster && self.outage.may_have_reconnected(connected_at)
     }
 
     /// Warns of an HTTP request: a web page may try to execute commands.
