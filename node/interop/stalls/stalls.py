@@ -166,7 +166,7 @@ def large_transaction(cluster: Cluster, node: int) -> None:
 
 def cron_over_grpc(cluster: Cluster) -> None:
     with grpc.insecure_channel(f"{launcher.HOST}:{cluster.nodes.grpc_ports[cluster.leader]}") as channel:
-        recurrence = delivery.Recurrence(cron=cases.SKIPPED_HOUR, time_zone="Europe/Berlin")
+        recurrence = delivery.Recurrence(cron=cases.NO_SUCH_DAY, time_zone="Europe/Berlin")
         declaration = delivery.SetRecurringScheduleRequest(stream="t", name="a", recurrence=recurrence)
         listing = delivery.ListSchedulesRequest(stream="cron", count=1_000)
         for method, request, expected in [("SetRecurringSchedule", declaration, "never fires"), ("ListSchedules", listing, None)]:

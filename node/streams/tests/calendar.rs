@@ -115,7 +115,7 @@ fn a_fixed_time_fires_after_a_gap_that_ends_on_the_next_day() {
 
 #[test]
 fn the_search_finds_the_times_that_the_search_of_croner_finds() {
-    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
+    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::All).build();
     let expressions = [
         "15 2 * * *",
         "0,30 0-3 * * *",
@@ -144,11 +144,62 @@ fn the_search_finds_the_times_that_the_search_of_croner_finds() {
 }
 
 #[test]
-fn wildcards_follow_the_real_time() {
+fn an_expression_for_every_hour_follows_the_real_time() {
     let repeated = ["2026-10-25 02:30:00+02:00", "2026-10-25 02:30:00+01:00", "2026-10-25 03:30:00+01:00"];
-    assert_eq!(times("30 * * * *", "Europe/Berlin", "2026-10-25T00:00Z", 3), repeated);
     let skipped = ["2026-03-29 01:30:00+01:00", "2026-03-29 03:30:00+02:00"];
-    assert_eq!(times("30 * * * *", "Europe/Berlin", "2026-03-29T00:00Z", 2), skipped);
+    for expression in ["30 * * * *", "30 */1 * * *", "0 30 0/1 * * ?", "30 0-23 * * *", "30 0-11,12-23 * * *"] {
+        assert_eq!(times(expression, "Europe/Berlin", "2026-10-25T00:00Z", 3), repeated, "{expression}");
+        assert_eq!(times(expression, "Europe/Berlin", "2026-03-29T00:00Z", 2), skipped, "{expression}");
+    }
+}
+
+#[test]
+fn equal_expressions_fire_alike_when_the_clocks_change() {
+    let database = TimeZoneDatabase::bundled();
+    let zones = ["Europe/Berlin", "America/Nuuk", "America/Santiago", "Australia/Lord_Howe", "Antarctica/Troll"];
+    let pairs = [
+        ("*/30 0-3,23 * * *", "0,30 0-3,23 * * *"),
+        ("0 */12 * * *", "0 0,12 * * *"),
+        ("15 2/2 * * *", "15 2,4,6,8,10,12,14,16,18,20,22 * * *"),
+        ("@hourly", "0 0 0/1 * * ?"),
+    ];
+    for zone in zones {
+        let rules = database.get(zone).unwrap();
+        for change in rules.following("2027-01-01T00:00Z".parse().unwrap()).take(2) {
+            let start = (change.timestamp() - jiff::SignedDuration::from_hours(3)).to_string();
+            for (one, other) in pairs {
+                assert_eq!(times(one, zone, &start, 12), times(other, zone, &start, 12), "{one} in {zone}");
+            }
+        }
+    }
+    // The clocks skip that midnight.
+    assert_eq!(times("0 */12 * * *", "America/Santiago", "2026-09-06T00:00Z", 1), ["2026-09-06 01:00:00-03:00"]);
+}
+
+/// 1 January 2027 is a Friday.
+#[test]
+fn an_ambiguous_expression_is_refused_with_a_spelling_that_has_the_other_meaning() {
+    for (ambiguous, hint, spelling, first_day) in [
+        ("0 4 1-7 * */7", "+*/7", "0 4 1-7 * +*/7", "2027-01-03"),
+        ("0 4 */2 * MON", "+MON", "0 4 */2 * +MON", "2027-01-11"),
+        ("0 4 */2 * MON", "1-31/2", "0 4 1-31/2 * MON", "2027-01-01"),
+        ("0 4 */1 * MON", "+MON", "0 4 */1 * +MON", "2027-01-04"),
+        ("0 0 4 8-14 * MON", "+MON", "0 0 4 8-14 * +MON", "2027-01-11"),
+        ("0 0 4 ? * 2-6", "MON-FRI", "0 0 4 ? * MON-FRI", "2027-01-01"),
+        ("0 0 4 ? * 6#2", "FRI#2", "0 0 4 ? * FRI#2", "2027-01-08"),
+        ("0 0 4 ? * 6L", "FRI#L", "0 0 4 ? * FRI#L", "2027-01-29"),
+    ] {
+        let refusal = Cron::new(ambiguous, None).unwrap_err().to_string();
+        assert!(refusal.contains("is ambiguous") && refusal.contains(hint), "{ambiguous}: {refusal}");
+        assert_eq!(times(spelling, "UTC", "2027-01-01T00:00Z", 1), [format!("{first_day} 04:00:00+00:00")]);
+    }
+}
+
+#[test]
+fn a_stored_expression_that_is_ambiguous_keeps_its_days() {
+    let stored: Cron = minicbor::decode(&minicbor::to_vec(("0 0 4 ? * 2", "UTC")).unwrap()).unwrap();
+    let tuesday = "2027-01-05T04:00Z".parse::<Timestamp>().unwrap().as_millisecond() as u64;
+    assert_eq!(Recurrence::Cron(stored).times_from(tuesday - 3 * 86_400_000, 1), [tuesday]);
 }
 
 #[test]
@@ -156,13 +207,18 @@ fn a_refusal_has_its_reason() {
     for (expression, zone, reason) in [
         ("61 * * * *", "UTC", "out of bounds"),
         ("* * *", "UTC", "Invalid pattern"),
-        ("0 0 0 1 1 * 2030", "UTC", "Invalid pattern"),
+        ("0 0 0 1 1 * 2030", "UTC", "leave out the last field"),
+        ("0 4 * * fri-mon", "UTC", "write two ranges"),
+        ("0 22-2 * * *", "UTC", "write two ranges"),
+        ("0 4 L-2 * *", "UTC", "write L or"),
+        ("H 4 * * THU", "UTC", "write a number"),
+        ("@every 1h", "UTC", "use an interval"),
+        ("CRON_TZ=Asia/Tokyo 0 9 * * *", "UTC", "a separate option"),
         ("", "UTC", "empty"),
         ("*/90 * * * *", "UTC", "the step 90 is more than the 60"),
         ("0 0 1,0/36 * * *", "UTC", "the step 36 is more than the 24"),
         ("0 0 30 2 *", "UTC", "never fires"),
-        ("*/30 2 * 3 0#2", "America/New_York", "never fires"),
-        ("* * 2 * 3 0L", "Europe/Berlin", "never fires"),
+        ("* * * 31 2,4 *", "Europe/Berlin", "never fires"),
         ("@daily", "Europe/Atlantis", "Europe/Berlin"),
         ("@daily", "Etc/Unknown", "Europe/Berlin"),
         (&"1,".repeat(200), "UTC", "256"),

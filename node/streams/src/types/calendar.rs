@@ -8,8 +8,9 @@
 
 use std::iter::successors;
 
-use croner::parser::{CronParser, FixedTimeRule, Year};
-use croner::{JobType, Weekday};
+use croner::Weekday;
+use croner::errors::CronError;
+use croner::parser::{CronParser, Year};
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
@@ -27,6 +28,11 @@ const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// No change of the clocks is as large.
 const TWO_DAYS: SignedDuration = SignedDuration::from_hours(48);
 
+fn parse(expression: &str) -> Result<croner::Cron, CronError> {
+    // Sloppy ranges allow `0/10`.
+    CronParser::builder().year(Year::Disallowed).sloppy_ranges(true).build().parse(expression)
+}
+
 struct Parsed {
     pattern: croner::Cron,
     zone: TimeZone,
@@ -34,12 +40,10 @@ struct Parsed {
 
 impl Parsed {
     fn new(expression: &str, time_zone: &str) -> Result<Parsed, Refusal> {
-        // With this rule, `30 2,14 * * *` has fixed times too, as in Vixie cron. Sloppy ranges allow `0/10`.
-        let parser = CronParser::builder().year(Year::Disallowed).fixed_time_rule(FixedTimeRule::NoWildcard);
-        let pattern = parser.sloppy_ranges(true).build().parse(expression);
+        let invalid = |error: CronError| alternative(expression).map_or_else(|| error.to_string(), str::to_owned);
         let zone = TimeZoneDatabase::bundled().get(time_zone).ok().filter(|zone| zone.iana_name().is_some());
         Ok(Parsed {
-            pattern: pattern.map_err(|error| Refusal::invalid("cron", error.to_string()))?,
+            pattern: parse(expression).map_err(|error| Refusal::invalid("cron", invalid(error)))?,
             zone: zone.ok_or_else(|| Refusal::invalid("time_zone", "is unknown; use a name such as Europe/Berlin"))?,
         })
     }
@@ -57,7 +61,8 @@ impl Parsed {
 
     /// The first time from `start` on. Each step assumes that the clocks do not change, and the next one begins where they do.
     fn first_time(&self, mut start: Timestamp) -> Option<Timestamp> {
-        let is_fixed = self.pattern.determine_job_type() == JobType::FixedTime;
+        // The hours decide and not their spelling, so that `*`, `0/1` and `0-23` fire alike, and so do `*/12` and `0,12`.
+        let is_fixed = !(0..24).all(|hour| self.pattern.pattern.hour_match(hour).unwrap_or(false));
         let last_year = self.zone.to_datetime(start).year().saturating_add(SEARCHED_YEARS);
         loop {
             let offset = self.zone.to_offset(start);
@@ -122,6 +127,57 @@ impl Parsed {
     }
 }
 
+/// What to write in place of an invalid expression that another dialect accepts.
+fn alternative(expression: &str) -> Option<&'static str> {
+    let expression = expression.to_ascii_uppercase();
+    let has_item = |is_wanted: &dyn Fn(&str) -> bool| expression.split([' ', ',', '/']).any(is_wanted);
+    let wraps = |item: &str| {
+        let turned = item.split_once('-').map(|(first, last)| expression.replace(item, &format!("{last}-{first}")));
+        turned.is_some_and(|turned| parse(&turned).is_ok())
+    };
+    Some(if expression.starts_with("@EVERY") {
+        "has no @every; use an interval instead"
+    } else if expression.starts_with("CRON_TZ=") || expression.starts_with("TZ=") {
+        "cannot name a time zone; give that as a separate option"
+    } else if expression.split(' ').count() == 7 {
+        "cannot name a year; leave out the last field, or schedule a single entry"
+    } else if has_item(&|item| item == "H" || item.starts_with("H(")) {
+        "has no H; write a number instead"
+    } else if has_item(&|item| item.starts_with("L-")) {
+        "cannot count back from the last day; write L or the number of a day"
+    } else if has_item(&wraps) {
+        "has a range that wraps around; write two ranges, such as 22-23,0-2 or FRI-SAT,SUN-MON"
+    } else {
+        return None;
+    })
+}
+
+/// Refuses an expression that has other days in a well-known dialect.
+fn check_days(expression: &str) -> Result<(), Refusal> {
+    let fields: Vec<_> = expression.split(' ').collect();
+    let [.., day, _, weekday] = fields[..] else { return Ok(()) };
+    let is_any = |field: &str| matches!(field, "*" | "?");
+    let means_either = !is_any(day) && !is_any(weekday) && !weekday.starts_with('+');
+    let has_number = weekday.split([',', '-', '+']).any(|it| it.starts_with(|first: char| first.is_ascii_digit()));
+    let problem = if day == "?" && has_number {
+        "is ambiguous, because the weekday 1 is Sunday in Quartz, and Monday in a crontab; write names, such as MON-FRI, FRI#2 or FRI#L"
+            .to_owned()
+    } else if means_either && (day.starts_with('*') || weekday.starts_with('*')) {
+        format!(
+            "is ambiguous, because a crontab needs both the day and the weekday to match if one begins with *; for that, write the \
+             weekday as +{weekday}, and if either one suffices, write a range in place of the *, such as 1-31/2"
+        )
+    } else if means_either && fields.len() == 6 {
+        format!(
+            "is ambiguous, because Spring needs both the day and the weekday to match; for that, write the weekday as +{weekday}, and \
+             if either one suffices, leave out the second or declare two schedules"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::invalid("cron", problem))
+}
+
 /// Refuses a step beyond the range of its field. `*/90` would fire every hour, and not every 90 minutes.
 fn check_steps(expression: &str) -> Result<(), Refusal> {
     // From the weekday to the optional second.
@@ -137,7 +193,7 @@ fn check_steps(expression: &str) -> Result<(), Refusal> {
 }
 
 impl Cron {
-    /// Refuses an invalid expression, one that never fires, and an unknown time zone. The default zone is UTC.
+    /// Refuses an invalid or ambiguous expression, one that never fires, and an unknown time zone. The default zone is UTC.
     pub fn new(expression: &str, time_zone: Option<&str>) -> Result<Cron, Refusal> {
         let time_zone = time_zone.unwrap_or("UTC");
         Refusal::check_limit("cron", expression.len() as u64, CRON_BYTES_MAX as u64)?;
@@ -145,6 +201,7 @@ impl Cron {
         let expression = expression.split_whitespace().collect::<Vec<_>>().join(" ");
         let parsed = Parsed::new(&expression, time_zone)?;
         check_steps(&expression)?;
+        check_days(&expression)?;
         let time_zone = parsed.zone.iana_name().unwrap_or(time_zone).to_owned();
         if parsed.times_from(FAR_FUTURE_MS).next().is_none() {
             return Err(Refusal::invalid("cron", "never fires, because no day has such a date and time"));
