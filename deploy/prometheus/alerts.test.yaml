@@ -122,6 +122,17 @@ tests:
         eval_time: 13m
         exp_samples: [{ labels: '{alertname="MillstreamSchedulesOverdue"}', value: 1 }]
       - { expr: 'count(ALERTS{alertstate="firing", alertname="MillstreamRetriesOverdue"})', eval_time: 23m, exp_samples: [{ value: 1 }] }
+  # Only one schedule keeps skipping. The jobs of another one outlast a few ticks, and the third has skipped one.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_schedule_skipped_ticks{instance="a", stream="s", schedule="stuck"}', values: "1+1x20" }
+      - { series: 'millstream_schedule_skipped_ticks{instance="a", stream="s", schedule="slow"}', values: "2+1x6 2+1x6 2+1x6" }
+      - { series: 'millstream_schedule_skipped_ticks{instance="a", stream="s", schedule="once"}', values: "1x20" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 15m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, schedule) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="MillstreamScheduleSkips", schedule="stuck"}', value: 1 }]
   # Member 3 is no target any more, and the leader changes while it is down.
   - interval: 15s
     input_series:

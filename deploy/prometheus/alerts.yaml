@@ -285,8 +285,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Scheduled entries or the ticks of recurring schedules are {{ $value | humanizeDuration }} late"
-          description: "The cluster accepts no writes, its disks are nearly full, or a stream has used its last id."
+          description: "A tick waits for room in a full stream, the cluster accepts no writes, its disks are nearly full, or a stream has used its last id."
           runbook: "docs/operations/alerts.md#millstreamschedulesoverdue"
+      # The number starts again with each entry, so a schedule whose jobs only outlast a few ticks does not count.
+      - alert: MillstreamScheduleSkips
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance, stream, schedule) (
+            millstream_schedule_skipped_ticks >= 2 unless resets(millstream_schedule_skipped_ticks[5m]) > 0
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} of {{ $labels.stream }} has skipped {{ $value }} ticks in a row"
+          description: "Its group does not finish the schedule's last entry. `millstream explain` says why."
+          runbook: "docs/operations/alerts.md#millstreamscheduleskips"
       - alert: MillstreamRetriesOverdue
         expr: min by (job, namespace, app_kubernetes_io_instance) (millstream_retry_overdue_seconds) > 60
         for: 2m

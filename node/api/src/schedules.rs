@@ -36,7 +36,9 @@ impl Call for pb::ScheduleRequest {
             "" => None,
             text => Some(Debounce { name: name("name", text)?, keeps_due: self.keep_due }),
         };
-        Ok(ScheduleEntry { stream, due, fields, idempotency, debounce }.into())
+        let command = ScheduleEntry { stream, due, fields, idempotency, debounce };
+        command.check_request("unix_ms", "idempotency.from_fields")?;
+        Ok(command.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ScheduleResponse> {

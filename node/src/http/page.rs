@@ -265,8 +265,12 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
-    let mut skipped_ticks = Vec::new();
+    let (mut skipped_ticks, mut skipping) = (Vec::new(), Vec::new());
     for (_, stream) in &streams {
+        for schedule in replica.with_state(|state| state.skipping_schedules(stream)) {
+            let labels = [("stream", stream.to_string()), ("schedule", schedule.name.to_string())];
+            skipping.push((labels, schedule.ticks as f64));
+        }
         if let Some((full, overlap)) = replica.with_state(|state| state.skipped_ticks(stream)) {
             for (reason, count) in [("full", full), ("overlap", overlap)] {
                 skipped_ticks.push(([("stream", stream.to_string()), ("reason", reason.to_owned())], count as f64));
@@ -323,6 +327,8 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
             "Ticks that the existing schedules of a stream have skipped: full or overlap",
         )
         .rows(skipped_ticks),
+        Family::gauge("schedule_skipped_ticks", "Ticks that a schedule has skipped since its unfinished entry")
+            .rows(skipping),
         Family::gauge("schedule_overdue_seconds", "Time for which the earliest scheduled entry or tick has been due")
             .value(lateness.schedules_ms as f64 / 1_000.0),
         Family::gauge("retry_overdue_seconds", "Time for which the earliest end of a lease or a backoff has been due")

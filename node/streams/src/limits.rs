@@ -212,6 +212,11 @@ pub const CRON_BYTES_MAX: usize = 256;
 pub const CRON_STEPS_MAX: u64 = 2_000;
 /// Pause before the leader tries again to compute the times of a cron expression, in milliseconds.
 pub const CRON_RETRY_MS: u64 = 1_000;
+/// The shortest pause before a tick that waits for room is tried again, unless its stream changes; in milliseconds.
+pub const TICK_RETRY_MS: u64 = 1_000;
+/// After the clocks were set back, a recurring schedule waits at most this many milliseconds in order to repeat no tick. If they were
+/// further ahead, it continues from the present.
+pub const SET_BACK_WAIT_MS_MAX: u64 = 300_000;
 /// Named schedules in one page. The node computes the next times of each.
 pub const LISTED_SCHEDULES_MAX: u32 = 1_000;
 /// A group whose entries can expire delivers nothing while this many wait for its dead-letter stream. They are in memory.

@@ -63,7 +63,7 @@ impl Replica {
     }
 
     fn schedule(&mut self, stream: &str) -> EntryId {
-        match self.send(&format!("XSCHEDULE ADD {stream} AT 5000 a b")) {
+        match self.send(&format!("XSCHEDULE ADD {stream} AT 0 a b")) {
             Reply::EntryScheduled(scheduled) => scheduled.ticket,
             other => panic!("{other:?}"),
         }
@@ -98,14 +98,14 @@ fn only_the_tokens_in_the_backup_stay_valid() {
 #[test]
 fn tickets_count_from_the_index_of_the_restore() {
     let mut old = Replica::default();
-    assert_eq!(old.schedule("kept"), EntryId::new(5_000, 1));
+    assert_eq!(old.schedule("kept"), EntryId::new(0, 1));
     let mut new = old.restored(RESTORED_AT);
     let numbers = ["kept", "kept", "created"].map(|stream| new.schedule(stream).seq - RESTORED_AT);
     assert_eq!(numbers, [1, 2, 1]);
 
     let mut next = new.restored(RESTORED_AT + 1_000);
     assert_eq!(next.schedule("kept").seq, RESTORED_AT + 1_001);
-    match next.send(&format!("XSCHEDULE CANCEL kept 5000-1 5000-2 5000-{}", RESTORED_AT + 3)) {
+    match next.send(&format!("XSCHEDULE CANCEL kept 0-1 0-2 0-{}", RESTORED_AT + 3)) {
         Reply::ScheduledCancelled(done) => assert_eq!(done.cancelled, 1, "only the first one is in the backup"),
         other => panic!("{other:?}"),
     }

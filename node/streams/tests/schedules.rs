@@ -148,6 +148,46 @@ fn no_tick_is_repeated_when_the_clocks_are_set_back() {
 }
 
 #[test]
+fn a_schedule_continues_after_a_clock_that_was_far_ahead() {
+    let set_offset = |jobs: &mut Jobs, offset_ms| jobs.apply(SetTimeOffset { offset_ms }.into()).outcome.unwrap();
+    for (times, ticks_meanwhile) in EACH_SECOND.into_iter().flat_map(|times| [(times, 0), (times, 1)]) {
+        for is_paused in [false, true] {
+            let mut jobs = checked();
+            set_offset(&mut jobs, 24 * HOUR_MS as i64);
+            jobs.run(&format!("XSCHEDULE REPEAT s report {times} a 1"));
+            jobs.wait(1_000 * ticks_meanwhile);
+            if is_paused {
+                jobs.run("XSCHEDULE PAUSE s report");
+            }
+            set_offset(&mut jobs, 0);
+            jobs.restart();
+            jobs.run("XSCHEDULE RESUME s report");
+            jobs.wait(2_000);
+            let since = ticks(&jobs).split_off(ticks_meanwhile as usize);
+            assert_eq!(since, [(ticks_meanwhile + 1, 0), (ticks_meanwhile + 2, 0)], "{times}");
+            assert_eq!(listed(&mut jobs).recurring.unwrap().last.unwrap().planned_ms, jobs.now_ms);
+        }
+    }
+}
+
+#[test]
+fn a_declaration_restarts_a_schedule_that_a_wrong_clock_has_stopped_in_0_7() {
+    let (mut node, declaration) = (Node::following(Rules::V0_7), "XSCHEDULE REPEAT s report EVERY 1000 a 1");
+    node.apply(SetTimeOffset { offset_ms: 24 * HOUR_MS as i64 }.into()).outcome.unwrap();
+    node.run(declaration);
+    node.wait(1_000);
+    node.apply(SetTimeOffset { offset_ms: 0 }.into()).outcome.unwrap();
+    let entries_after_declaration = |node: &mut Node| {
+        node.run(declaration);
+        node.wait(1_000);
+        values(&node.state, &node.store, ["a"]).len()
+    };
+    assert_eq!(entries_after_declaration(&mut node), 1);
+    node.apply(FinishUpgrade { version: levels::Version::NEWEST }.into()).outcome.unwrap();
+    assert_eq!(entries_after_declaration(&mut node), 2);
+}
+
+#[test]
 fn a_paused_schedule_makes_nothing_up_and_can_be_triggered() {
     let mut jobs = checked();
     jobs.run("XSCHEDULE REPEAT s report CRON @hourly a 1");
@@ -180,6 +220,24 @@ fn a_tick_is_skipped_while_the_last_entry_is_unfinished() {
 }
 
 #[test]
+fn a_schedule_is_reported_while_it_keeps_skipping() {
+    let mut jobs = checked();
+    let skipped = |jobs: &Jobs| -> Vec<_> {
+        let schedules = jobs.state.skipping_schedules(&"s".parse().unwrap());
+        schedules.iter().map(|it| (it.name.to_string(), it.ticks)).collect()
+    };
+    jobs.run("XSCHEDULE REPEAT s report NOOVERLAP g EVERY 1000 a 1");
+    jobs.wait(4_000);
+    let running = jobs.read("ada", 9);
+    jobs.restart();
+    assert_eq!(skipped(&jobs), [("report".to_owned(), 3)]);
+    jobs.ack(&running);
+    assert_eq!(skipped(&jobs), []);
+    jobs.wait(2_000);
+    assert_eq!(skipped(&jobs), [("report".to_owned(), 1)]);
+}
+
+#[test]
 fn a_trigger_does_not_hide_the_unfinished_entry_of_a_tick() {
     let mut jobs = checked();
     jobs.run("XSCHEDULE REPEAT s report NOOVERLAP g EVERY 1000 a 1");
@@ -197,15 +255,69 @@ fn a_trigger_does_not_hide_the_unfinished_entry_of_a_tick() {
 }
 
 #[test]
-fn a_tick_into_a_full_stream_is_skipped() {
-    let mut jobs = Jobs::new("LEASE 1000");
-    jobs.run("XCAPACITY s MAXLEN 2");
+fn one_entry_stands_for_the_ticks_that_have_waited_for_room() {
+    for times in EACH_SECOND {
+        for (remedy, kept) in [("XTRIM s MAXLEN 0", 0), ("XCAPACITY s MAXLEN 9", 2)] {
+            let mut jobs = checked();
+            jobs.run("XCAPACITY s MAXLEN 2");
+            jobs.run(&format!("XSCHEDULE REPEAT s report {times} a 1"));
+            jobs.wait(50_000);
+            jobs.restart();
+            jobs.wait(50_000);
+            assert!(jobs.refusal("XSCHEDULE TRIGGER s report").contains("capacity"));
+            jobs.run(remedy);
+            jobs.wait(100);
+            assert_eq!((ticks(&jobs).split_off(kept), counters(&mut jobs)), (vec![(100, 97)], [3, 97, 0, 0]));
+        }
+    }
+}
+
+#[test]
+fn a_tick_that_waits_takes_few_commands_and_delays_no_scheduled_entry() {
+    let mut jobs = checked();
+    jobs.run("XSCHEDULE ADD s DELAY 100500 a 1");
     jobs.run("XSCHEDULE REPEAT s report EVERY 1000 a 1");
-    jobs.wait(5_000);
-    assert!(jobs.refusal("XSCHEDULE TRIGGER s report").contains("capacity"));
-    jobs.run("XTRIM s MAXLEN 0");
-    jobs.wait(1_000);
-    assert_eq!((ticks(&jobs), counters(&mut jobs)), (vec![(6, 0)], [3, 0, 3, 0]));
+    jobs.run("XCAPACITY s MAXLEN 1");
+    let mut firings = Vec::new();
+    while jobs.length("s") < 2 {
+        let (at_ms, _) = jobs.next_timer().unwrap();
+        firings.push(at_ms - START_MS);
+        jobs.wait(at_ms - jobs.now_ms);
+    }
+    assert_eq!(firings, [1_000, 2_000, 3_000, 4_000, 6_000, 10_000, 18_000, 34_000, 64_000, 94_000, 100_500]);
+}
+
+#[test]
+fn a_request_that_cannot_mean_what_it_says_is_refused() {
+    let error = |request: &str| {
+        let words: Vec<_> = request.split(' ').map(|word| bytes::Bytes::copy_from_slice(word.as_bytes())).collect();
+        let found = redis::dispatch::find(&words).ok().unwrap();
+        redis::dispatch::parse(found, &words, 0).err().map(|error| error.text)
+    };
+    for (request, reason) in [
+        ("ADD s AT 1800000000 a 1", "ERR AT: 1800000000 is before 1973, so it is probably in seconds"),
+        ("ADD s IDMPAUTO shop NAME n DELAY 5 a 1", "ERR IDMPAUTO: cannot be used with a name"),
+        ("ADD s DELAY 5 NAME n a 1", "NAME must precede"),
+        ("ADD s NAME n DELAY 5 keepdue a 1", "KEEPDUE must precede"),
+        ("ADD s DELAY 5 a 1 IdmpAuto shop", "IDMPAUTO must precede"),
+        ("ADD s DELAY 5 idmp shop 7 a 1", "IDMP must precede"),
+        ("REPEAT s n cron @daily tz Asia/Tokyo a 1", "TZ must precede"),
+        ("REPEAT s n CRON @daily a 1 TZ Asia/Tokyo", "TZ must precede"),
+        ("REPEAT s n EVERY 1000 a 1 nooverlap g", "NOOVERLAP must precede"),
+    ] {
+        let error = error(&format!("XSCHEDULE {request}")).unwrap_or_default();
+        assert!(error.contains(reason), "{request}: {error}");
+    }
+    for request in [
+        "ADD s AT 0 a 1",
+        "ADD s AT 94694400000 a 1",
+        "ADD s IDMP shop 7 NAME n DELAY 5 a 1",
+        "ADD s DELAY 5 name Ada",
+        "REPEAT s n TZ UTC CRON @daily tz Asia/Tokyo",
+        "REPEAT s n CRON @daily kind tz",
+    ] {
+        assert_eq!(error(&format!("XSCHEDULE {request}")), None, "{request}");
+    }
 }
 
 #[test]

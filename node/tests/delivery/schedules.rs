@@ -70,6 +70,14 @@ fn an_invalid_schedule_is_refused_with_its_reason() {
             assert!(error.contains(reason), "{error}");
         }
         assert!(redis.ask("XSCHEDULE REPEAT s n CRON @daily TZ Asia/Tokyo a 1").await.contains("must precede"));
+        let in_seconds = pb::ScheduleRequest {
+            stream: "s".into(),
+            fields: declaration(Times::EveryMs(1_000), "").fields,
+            due: Some(pb::schedule_request::Due::UnixMs(1_800_000_000)),
+            ..Default::default()
+        };
+        let error = client.call(in_seconds).await.expect_err("refused").to_string();
+        assert!(error.contains("probably in seconds"), "{error}");
         assert_eq!(redis.ask("EXISTS s").await, ":0");
     });
 }

@@ -265,15 +265,16 @@ fn skipped_ticks_and_finalizations_have_metrics() {
         config.http_listen = Some(ADDRESS.into());
     });
     run(async {
-        let lines = ["XADD s * a b", "XSCHEDULE REPEAT s n EVERY 1000 a b", "XCAPACITY s MAXLEN 1"];
+        let lines = ["XGROUP CREATE s g 0 MKSTREAM", "XSCHEDULE REPEAT s n NOOVERLAP g EVERY 1000 a b"];
         crate::diagnostics::prepare(&mut Redis::connect(&cluster, 1), &lines).await;
-        let no_overlap = "millstream_stream_skipped_ticks{stream=\"s\",reason=\"overlap\"} 0.0";
-        assert_metrics(&cluster, &[no_overlap, "millstream_finalization_unfinished 0.0"]).await;
+        let never_full = "millstream_stream_skipped_ticks{stream=\"s\",reason=\"full\"} 0.0";
+        assert_metrics(&cluster, &[never_full, "millstream_finalization_unfinished 0.0"]).await;
     });
     cluster.eventually("skipped tick", || {
         let (_, text) = run(ask(&cluster, "GET /metrics"));
-        let series = "millstream_stream_skipped_ticks{stream=\"s\",reason=\"full\"} ";
-        text.lines().any(|line| line.strip_prefix(series).is_some_and(|count| count != "0.0")).then_some(())
+        let has_grown = |series| text.lines().any(|line| line.strip_prefix(series).is_some_and(|count| count != "0.0"));
+        let of_stream = has_grown("millstream_stream_skipped_ticks{stream=\"s\",reason=\"overlap\"} ");
+        (of_stream && has_grown("millstream_schedule_skipped_ticks{stream=\"s\",schedule=\"n\"} ")).then_some(())
     });
 }
 

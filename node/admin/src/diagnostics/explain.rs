@@ -67,8 +67,13 @@ impl Admin {
             let filter = self.explain_filter(caller, stream, facts.info.policy.as_ref()).await;
             let filter = filter.or_else(|| self.explain_filter_without_entries(&facts));
             let fields = self.explain_missing_fields(caller, stream, facts.info.policy.as_ref()).await;
-            let warnings =
-                [self.explain_full_stream(stream), filter, fields, self.explain_held_retention(&facts.report)];
+            let warnings = [
+                self.explain_full_stream(stream),
+                filter,
+                fields,
+                self.explain_held_retention(&facts.report),
+                self.explain_skipped_ticks(caller, &facts.report),
+            ];
             let explanation = group::explain(&facts, warnings.into_iter().flatten());
             return Ok(explanation.and(self.describe_full_memory_quota(stream)));
         };

@@ -1,4 +1,5 @@
-//! Warns of a group that holds its stream far beyond the retention, and of a policy whose fields the entries lack.
+//! Warns of a group that holds its stream far beyond the retention, or makes a schedule skip ticks, and of a policy whose fields the entries
+//! lack.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,9 @@ const READING_TIME: Duration = Duration::from_millis(300);
 const FREE_RETENTION: &str = "Start its workers, or delete the group if it is abandoned. To give up such entries, set the retention with \
                               --references keep.";
 const CHECK_FIELD: &str = "Correct the name in the policy, or add the field to the entries.";
+const FINISH_TICK: &str = "Check the worker that has the schedule's last entry. A lease in the policy delivers that again if the worker is gone.";
+/// A single skipped tick is what the option is for.
+const SKIPPED_TICKS_MIN: u64 = 2;
 
 type Warnings = Arc<Vec<(StreamName, String)>>;
 
@@ -87,6 +91,20 @@ impl Admin {
             "The stream is far beyond its retention, which spares the entries that this group has not finished.";
         let holds = self.replica.with_state(|state| state.holds_retention(group));
         holds.then(|| Explanation::new(Finding::HoldsRetention, sentence, FREE_RETENTION))
+    }
+
+    /// It names schedules only if the caller may list them.
+    pub(super) fn explain_skipped_ticks(&self, caller: &Caller, group: &GroupReport) -> Option<Explanation> {
+        caller.check(const { table::named("xschedule|names") }, [group.stream.as_bytes()].into_iter()).ok()?;
+        let schedules = self.replica.with_state(|state| state.skipping_schedules(&group.stream));
+        let own = schedules.iter().filter(|it| it.group == group.group && SKIPPED_TICKS_MIN <= it.ticks);
+        let mut sentences = own.map(|schedule| {
+            let (name, ticks) = (quoted(schedule.name.as_bytes()), counted(schedule.ticks, "tick", "ticks"));
+            format!(
+                "The schedule {name} has skipped {ticks} in a row, because the group has not finished its last entry."
+            )
+        });
+        Some(Explanation::new(Finding::Behind, sentences.next()?, FINISH_TICK).and(sentences))
     }
 
     /// It reads entries only if the caller may run XRANGE, and quotes nothing from them.

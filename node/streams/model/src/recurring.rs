@@ -1,5 +1,6 @@
 //! Schedules with a name, which are an extension.
 
+use millstream_streams::limits::SET_BACK_WAIT_MS_MAX;
 use millstream_streams::*;
 
 use crate::budget::Budget;
@@ -20,8 +21,20 @@ impl Stream {
     }
 }
 
-/// Lets a schedule continue after this time, and after its last entry.
+fn is_ahead(ms: Option<u64>, now_ms: u64) -> bool {
+    Some(now_ms + SET_BACK_WAIT_MS_MAX) < ms
+}
+
+fn has_wrong_times(recurring: &Recurring, now_ms: u64) -> bool {
+    is_ahead(recurring.moved_ms.max(recurring.last.map(|last| last.planned_ms)), now_ms)
+}
+
+/// Lets a schedule continue after this time, and after its last entry unless a wrong clock has planned that.
 fn restart(recurring: &mut Recurring, now_ms: u64) {
+    if let Some(last) = recurring.last.as_mut().filter(|last| is_ahead(Some(last.planned_ms), now_ms)) {
+        last.planned_ms = now_ms;
+    }
+    recurring.moved_ms = Some(now_ms);
     let after_ms = recurring.last.map_or(now_ms, |last| now_ms.max(last.planned_ms));
     let step_ms = if let Recurrence::EveryMs(interval_ms) = recurring.recurrence { interval_ms } else { 1_000 };
     (recurring.due_ms, recurring.outstanding) = ((after_ms / step_ms + 1) * step_ms, 0);
@@ -62,11 +75,13 @@ impl Model {
             counters,
             before_triggers: None,
             user: None,
+            moved_ms: None,
+            skipped_in_a_row: None,
         };
         if let Some((_, old)) = &old {
             new = Recurring { recurrence: new.recurrence, no_overlap: new.no_overlap, ..old.clone() };
         }
-        if old.as_ref().is_none_or(|(_, old)| old.recurrence != new.recurrence) {
+        if old.as_ref().is_none_or(|(_, old)| old.recurrence != new.recurrence || has_wrong_times(old, now_ms)) {
             restart(&mut new, now_ms);
         }
         let due_ms = (!new.is_paused).then_some(new.due_ms);
@@ -86,7 +101,7 @@ impl Model {
         let now_ms = self.unix_ms();
         let (_, recurring) = self.recurring_mut(&command.stream, &command.name)?;
         let changed = std::mem::replace(&mut recurring.is_paused, command.paused) != command.paused;
-        if changed && !command.paused && recurring.due_ms <= now_ms {
+        if changed && !command.paused && (recurring.due_ms <= now_ms || has_wrong_times(recurring, now_ms)) {
             restart(recurring, now_ms);
         }
         if changed {
@@ -164,6 +179,15 @@ impl Model {
         fired: &mut DeliveriesFired,
     ) {
         let now_ms = self.unix_ms();
+        if let Some(found) = self.streams.get_mut(stream) {
+            for (_, recurring) in found.recurring.values_mut() {
+                if !recurring.is_paused && is_ahead(recurring.moved_ms, now_ms) {
+                    restart(recurring, now_ms);
+                    found.last_change_index = index;
+                    *fired.recurring.get_or_insert(0) += 1;
+                }
+            }
+        }
         let mut due: Vec<_> = self.streams.get(stream).into_iter().flat_map(|it| it.recurring.clone()).collect();
         due.retain(|(_, (_, it))| !it.is_paused && it.due_ms <= now_ms);
         due.sort_by_key(|(_, (_, it))| it.due_ms);
@@ -181,7 +205,7 @@ impl Model {
                     found.ticks
                 }
             };
-            recurring.due_ms = ticks.next_ms;
+            (recurring.due_ms, recurring.moved_ms) = (ticks.next_ms, Some(now_ms));
             recurring.outstanding += ticks.count;
             if let Some(planned_ms) = ticks.planned_ms {
                 let missed = std::mem::take(&mut recurring.outstanding) - 1;
@@ -194,13 +218,15 @@ impl Model {
                 if recurring.no_overlap.as_ref().is_some_and(overlaps) {
                     self.corners.reach("recurring: a tick would have overlapped");
                     recurring.counters.skipped_overlap += 1;
+                    *recurring.skipped_in_a_row.get_or_insert(0) += 1;
                 } else if self.streams[stream].refusal(stream).is_some() {
-                    recurring.counters.skipped_full += 1;
+                    self.corners.reach("recurring: a tick waited for room");
+                    continue;
                 } else if self.append_by_timer(index, stream, fields_of_tick(&fields, &name, planned_ms, missed)) {
                     self.corners.reach("recurring: a tick was appended");
                     let planned_ms = planned_ms.max(recurring.last.map_or(0, |last| last.planned_ms));
                     recurring.last = Some(LastTick { planned_ms, id: self.streams[stream].last_id });
-                    recurring.before_triggers = None;
+                    (recurring.before_triggers, recurring.skipped_in_a_row) = (None, None);
                     recurring.counters.appended += 1;
                 } else {
                     return;

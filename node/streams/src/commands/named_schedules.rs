@@ -35,6 +35,16 @@ fn find_recurring(
     Ok((fields.clone(), recurring.clone()))
 }
 
+/// Lets a schedule continue with its next tick if it `is_outdated`, or if it has followed a clock that was far ahead.
+fn restart_if(is_outdated: bool, recurring: &mut Recurring, context: &Context<'_>) {
+    let now_ms = context.unix_ms();
+    if context.state.rule_set().tracks_ticks && (is_outdated || recurring.is_ahead(now_ms)) {
+        recurring.restart_at_present(now_ms);
+    } else if is_outdated {
+        recurring.restart(now_ms);
+    }
+}
+
 /// The fields of a tick's entry, or the refusal of a schedule whose own fields leave no room for the others.
 fn checked_tick_fields(own: &Fields, name: &ScheduleName, planned_ms: u64, missed: u64) -> Result<Fields, Refusal> {
     tick_fields(own, name, planned_ms, missed)
@@ -42,7 +52,7 @@ fn checked_tick_fields(own: &Fields, name: &ScheduleName, planned_ms: u64, misse
 }
 
 /// Creates or changes a recurring schedule (XSCHEDULE REPEAT). A change keeps the pause and the counters. It also keeps the next tick,
-/// unless the times change.
+/// unless the times change or the clocks were far ahead.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetRecurring {
     /// A missing stream is created. Deleting the stream deletes its schedules.
@@ -134,15 +144,16 @@ impl Apply for SetRecurring {
         let (now_ms, schedule) = (context.unix_ms(), schedule_of(&self.stream, context));
         let (recurrence, no_overlap) = (self.recurrence.clone(), self.no_overlap.clone());
         let (mut recurring, changed) = match schedule.and_then(|schedule| schedule.named().get(&self.name)) {
-            None => (Recurring::new(recurrence, no_overlap, now_ms), true),
+            None => {
+                let moved_ms = context.state.rule_set().tracks_ticks.then_some(now_ms);
+                (Recurring { moved_ms, ..Recurring::new(recurrence, no_overlap, now_ms) }, true)
+            }
             Some(Named::Once(_)) => {
                 return Err(Refusal::invalid("name", "belongs to an entry that waits; delete that first").into());
             }
             Some(Named::Recurring(fields, old)) => {
                 let mut new = Recurring { recurrence, no_overlap, ..Recurring::clone(old) };
-                if new.recurrence != old.recurrence {
-                    new.restart(now_ms);
-                }
+                restart_if(new.recurrence != old.recurrence, &mut new, context);
                 let changed = new != **old || *fields != self.fields;
                 (new, changed)
             }
@@ -206,8 +217,8 @@ impl Apply for PauseSchedule {
             return Ok(SchedulePaused { changed: false });
         }
         recurring.is_paused = self.paused;
-        if !self.paused && recurring.due_ms <= context.unix_ms() {
-            recurring.restart(context.unix_ms());
+        if !self.paused {
+            restart_if(recurring.due_ms <= context.unix_ms(), &mut recurring, context);
         }
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         stream.schedule_mut().set_named(&self.name, Some(Named::Recurring(fields, Box::new(recurring))));

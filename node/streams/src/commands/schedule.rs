@@ -20,6 +20,9 @@ use crate::types::events::EventFlag;
 use crate::types::names::{ScheduleName, StreamName};
 use crate::types::refusal::Refusal;
 
+/// The start of 1973. Any date before the year 4970 has fewer seconds.
+const DUE_MS_MIN: u64 = 94_694_400_000;
+
 pub(super) fn check_name(name: &ScheduleName) -> Result<(), Refusal> {
     if name.as_bytes().is_empty() { Err(Refusal::invalid("name", "must not be empty")) } else { Ok(()) }
 }
@@ -41,6 +44,25 @@ pub struct ScheduleEntry {
     pub idempotency: Option<Idempotency>,
     #[n(4)]
     pub debounce: Option<Debounce>,
+}
+
+impl ScheduleEntry {
+    /// Refuses a new request that cannot do what its sender wants. Logs have such commands, so [`Apply::check`] accepts them. The
+    /// arguments are what the request calls the due time, and a key from the fields.
+    pub fn check_request(&self, due_option: &str, key_option: &str) -> Result<(), Refusal> {
+        if let Due::AtMs(due_ms @ 1..DUE_MS_MIN) = self.due {
+            let problem = format!(
+                "{due_ms} is before 1973, so it is probably in seconds; give milliseconds since the Unix epoch, or 0 for at once"
+            );
+            return Err(Refusal::invalid(due_option, problem));
+        }
+        if self.debounce.is_some() && self.idempotency.as_ref().is_some_and(|given| given.key.is_none()) {
+            let problem = "cannot be used with a name, because a return to an earlier version would count as a duplicate; give each \
+                           change its own idempotency key, or leave out the producer";
+            return Err(Refusal::invalid(key_option, problem));
+        }
+        Ok(())
+    }
 }
 
 /// Gives a scheduled entry a name. It replaces the entry that waits with that name.

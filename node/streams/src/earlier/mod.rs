@@ -50,6 +50,11 @@ const V0_7: RuleSet = RuleSet {
     refuses_expired_ids: false,
     has_waiting_entries: groups::keeps_backlog_of_deleted_group,
     checks_conditions: false,
+    skip_tick_when_full: |counters| {
+        counters.skipped_full += 1;
+        true
+    },
+    tracks_ticks: false,
     complete_policy: |policy| policy,
     outdates_deliveries: false,
     is_delivery_without_fields: |_, _, _| false,

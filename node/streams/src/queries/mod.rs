@@ -37,6 +37,6 @@ pub use report::{
     age_ms,
 };
 pub use sample::{SAMPLE_VERSION, SamplePlan};
-pub use schedules::{ScheduleInfo, ScheduledPage, SchedulesPage};
+pub use schedules::{ScheduleInfo, ScheduledPage, SchedulesPage, SkippingSchedule};
 pub use settings::{CapacityInfo, DefaultsPage, KeyFieldInfo};
 pub use streams::{StreamInfo, StreamSummary};

@@ -9,10 +9,21 @@ use crate::stream::schedule::Named;
 use crate::types::budget::Budget;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
-use crate::types::names::{ScheduleName, StreamName};
+use crate::types::names::{GroupName, ScheduleName, StreamName};
 
 /// The ticks of a recurring schedule that a list shows.
 const NEXT_TIMES: usize = 3;
+/// The schedules of a stream that [`State::skipping_schedules`] examines.
+const SKIPPING_MAX: usize = 10;
+
+/// A recurring schedule that has skipped its last ticks, because a group does not finish its entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SkippingSchedule {
+    pub name: ScheduleName,
+    pub group: GroupName,
+    /// The ticks that it has skipped in a row.
+    pub ticks: u64,
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduledPage {
@@ -95,6 +106,22 @@ impl State {
     pub fn skipped_ticks(&self, stream: &StreamName) -> Option<(u64, u64)> {
         let schedule = self.keyspace.stream(stream)?.schedule.as_ref()?;
         (0 < self.named_schedule_count(stream)).then(|| schedule.skipped_ticks())
+    }
+
+    /// The few schedules of a stream that have skipped the most ticks in a row, except those that will append their next one.
+    pub fn skipping_schedules(&self, name: &StreamName) -> Vec<SkippingSchedule> {
+        let schedule = self.keyspace.stream(name).and_then(|stream| stream.schedule.as_ref());
+        let examined = schedule.into_iter().flat_map(|schedule| schedule.skipping()).take(SKIPPING_MAX);
+        let skipping = examined.filter_map(|(schedule_name, recurring, ticks)| {
+            let (group_name, mut ids) = recurring.awaited()?;
+            let (stream, group) = self.keyspace.find_group(name, group_name).ok()?;
+            ids.any(|id| stream.is_known_unfinished(group, id) != Some(false)).then(|| SkippingSchedule {
+                name: schedule_name.clone(),
+                group: group_name.clone(),
+                ticks,
+            })
+        });
+        skipping.collect()
     }
 
     /// The number of named schedules; 0 if the stream does not exist.

@@ -29,7 +29,10 @@ impl Stream {
             timers.set(timer, current, tick_ms);
         };
         let own = self.timers.get_or_insert_default();
-        let due_ms = self.schedule.as_ref().and_then(|schedule| Some(offset.to_clock(schedule.first_due_ms()?)));
+        let due_ms = self.schedule.as_ref().and_then(|schedule| match schedule.first_ahead(offset.to_unix(now_ms)) {
+            Some(_) => Some(0),
+            None => Some(offset.to_clock(schedule.first_due_ms()?)),
+        });
         // A merge continues after the last id of its temporary stream, so nothing else may append to that.
         let due_ms = due_ms.filter(|_| !stream.as_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()));
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);

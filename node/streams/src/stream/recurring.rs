@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::limits::SET_BACK_WAIT_MS_MAX;
 use crate::types::entry::{Fields, FieldsError};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, ScheduleName};
@@ -35,12 +36,18 @@ pub struct Recurring {
     /// The user for whose write rate the ticks count. `None`: it was last declared before feature level 14.
     #[n(8)]
     pub user: Option<String>,
+    /// When `due_ms` was set. If that is far in the future, the clocks were wrong. `None`: before feature level 14.
+    #[n(9)]
+    pub moved_ms: Option<u64>,
+    /// The ticks that `no_overlap` has skipped since the last one that was appended. `None`: none.
+    #[n(10)]
+    pub skipped_in_a_row: Option<u64>,
 }
 
 /// The last entry that a schedule has appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct LastTick {
-    /// It never decreases, so that no tick is repeated after the clocks were set back.
+    /// It decreases only if the clocks were far ahead, so that no tick is repeated after a small step back.
     #[n(0)]
     pub planned_ms: u64,
     #[n(1)]
@@ -56,7 +63,7 @@ pub struct TickCounters {
     /// A later tick had passed too when the cluster got to it.
     #[n(1)]
     pub missed: u64,
-    /// The stream was full.
+    /// The stream was full. Only the rules before feature level 14 skip such a tick.
     #[n(2)]
     pub skipped_full: u64,
     /// The group had not finished the last entry.
@@ -77,6 +84,8 @@ impl Recurring {
             counters,
             before_triggers: None,
             user: None,
+            moved_ms: None,
+            skipped_in_a_row: None,
         }
     }
 
@@ -84,6 +93,25 @@ impl Recurring {
     pub(crate) fn restart(&mut self, now_ms: u64) {
         self.due_ms = self.recurrence.due_after(now_ms.max(self.last.map_or(0, |last| last.planned_ms)));
         self.outstanding = 0;
+    }
+
+    /// Returns true if the schedule has followed a clock that was far ahead of `now_ms`.
+    pub(crate) fn is_ahead(&self, now_ms: u64) -> bool {
+        self.moved_ms.into_iter().chain(self.last.map(|last| last.planned_ms)).any(|ms| is_far_ahead(ms, now_ms))
+    }
+
+    /// Like [`Recurring::restart`], but it does not wait for a last entry that a wrong clock has planned.
+    pub(crate) fn restart_at_present(&mut self, now_ms: u64) {
+        if let Some(last) = self.last.as_mut().filter(|last| is_far_ahead(last.planned_ms, now_ms)) {
+            last.planned_ms = now_ms;
+        }
+        self.restart(now_ms);
+        self.moved_ms = Some(now_ms);
+    }
+
+    /// The group and the entries that make it skip ticks until it has finished them.
+    pub(crate) fn awaited(&self) -> Option<(&GroupName, impl Iterator<Item = EntryId> + use<>)> {
+        Some((self.no_overlap.as_ref()?, self.before_triggers.into_iter().chain([self.last?.id])))
     }
 
     pub(crate) fn note_triggered(&mut self, now_ms: u64, id: EntryId) {
@@ -100,6 +128,10 @@ impl Recurring {
         self.last = Some(LastTick { planned_ms, id });
         self.counters.appended += 1;
     }
+}
+
+pub(super) fn is_far_ahead(ms: u64, now_ms: u64) -> bool {
+    SET_BACK_WAIT_MS_MAX < ms.saturating_sub(now_ms)
 }
 
 /// The fields of the entry for a tick.

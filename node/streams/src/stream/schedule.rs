@@ -8,7 +8,7 @@
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::recurring::Recurring;
+use super::recurring::{Recurring, is_far_ahead};
 use super::tick_rates::TickRates;
 use crate::encoding::codec;
 use crate::encoding::freeze::Piece;
@@ -46,6 +46,10 @@ pub(crate) struct Schedule {
     names: CowMap<EntryId, ScheduleName>,
     /// The recurring schedules that are not paused, by [`Recurring::due_ms`].
     by_due: CowSet<(u64, ScheduleName)>,
+    /// The same by [`Recurring::moved_ms`].
+    by_move: CowSet<(u64, ScheduleName)>,
+    /// The same by [`Recurring::skipped_in_a_row`].
+    by_skips: CowSet<(u64, ScheduleName)>,
     /// The size of the entries and the names, as [`SCHEDULED_BYTES_MAX`] counts it.
     bytes: u64,
     /// The sum of the ticks that the recurring schedules have skipped because the stream was full. It is not stored.
@@ -150,6 +154,23 @@ impl Schedule {
         self.first().map(|(ticket, _)| ticket.ms).into_iter().chain(recurring_ms).min()
     }
 
+    /// The first time after `unix_ms` at which something becomes due. Entries that are due already delay the later ones.
+    pub(crate) fn next_due_ms(&self, unix_ms: u64) -> Option<u64> {
+        let later = (unix_ms.saturating_add(1), ScheduleName::EMPTY);
+        let recurring_ms = self.by_due.ceiling(&later).map(|(due_ms, _)| *due_ms);
+        self.first().map(|(ticket, _)| ticket.ms).filter(|ms| unix_ms < *ms).into_iter().chain(recurring_ms).min()
+    }
+
+    /// A running schedule that has moved by a clock that was far ahead of `unix_ms`. It needs a restart at once.
+    pub(crate) fn first_ahead(&self, unix_ms: u64) -> Option<&ScheduleName> {
+        self.by_move.last().filter(|(moved_ms, _)| is_far_ahead(*moved_ms, unix_ms)).map(|(_, name)| name)
+    }
+
+    /// The running schedules that have skipped their last ticks, with the number of those, the greatest first.
+    pub(crate) fn skipping(&self) -> impl Iterator<Item = (&ScheduleName, &Recurring, u64)> {
+        self.by_skips.iter().rev().filter_map(|(ticks, name)| Some((name, self.recurring(name)?.1, *ticks)))
+    }
+
     /// Refuses a change that adds `added` bytes and removes `removed` bytes, if the schedule would be too large afterwards.
     pub(crate) fn check_space(&self, added: u64, removed: u64) -> Result<(), Refusal> {
         Refusal::check_limit("scheduled bytes", self.bytes + added - removed, SCHEDULED_BYTES_MAX)
@@ -251,7 +272,9 @@ impl Schedule {
             match old {
                 Named::Once(ticket) => _ = self.names.remove(ticket),
                 Named::Recurring(_, recurring) => {
-                    _ = self.by_due.remove(&(recurring.due_ms, name.clone()));
+                    for (index, key) in self.indexes(name, recurring) {
+                        _ = index.remove(&key);
+                    }
                     self.skipped_full = self.skipped_full.saturating_sub(recurring.counters.skipped_full);
                     self.skipped_overlap = self.skipped_overlap.saturating_sub(recurring.counters.skipped_overlap);
                 }
@@ -290,6 +313,17 @@ impl Schedule {
         counted.iter().for_each(|(user, rate)| sums.subtract(user, rate));
     }
 
+    /// The indexes that have a running schedule, each with its key there.
+    fn indexes(
+        &mut self,
+        name: &ScheduleName,
+        recurring: &Recurring,
+    ) -> impl Iterator<Item = (&mut CowSet<(u64, ScheduleName)>, (u64, ScheduleName))> {
+        let numbers = [Some(recurring.due_ms), recurring.moved_ms, recurring.skipped_in_a_row];
+        let indexes = [&mut self.by_due, &mut self.by_move, &mut self.by_skips].into_iter().zip(numbers);
+        indexes.filter_map(|(index, number)| Some((index, (number?, name.clone()))))
+    }
+
     fn index_named(&mut self, name: &ScheduleName, named: &Named) {
         self.bytes += named.size(name);
         self.declarations_hash ^= named.declaration_hash(name);
@@ -297,7 +331,9 @@ impl Schedule {
             Named::Once(ticket) => _ = self.names.insert(*ticket, name.clone()),
             Named::Recurring(_, recurring) => {
                 if !recurring.is_paused {
-                    _ = self.by_due.insert((recurring.due_ms, name.clone()));
+                    for (index, key) in self.indexes(name, recurring) {
+                        _ = index.insert(key);
+                    }
                 }
                 self.skipped_full = self.skipped_full.saturating_add(recurring.counters.skipped_full);
                 self.skipped_overlap = self.skipped_overlap.saturating_add(recurring.counters.skipped_overlap);

@@ -37,6 +37,7 @@ pub enum Rules {
     /// Each policy has a backoff, and a stream remembers 10,000 idempotency keys. A move of a group makes its deliveries outdated. A claim
     /// with JUSTID from another consumer is a delivery. A cancellation and an erasure also delete dead letters. A repeated conditional
     /// transaction, an id beyond the maximum age, and a first group that would skip waiting entries are refused.
+    /// A tick waits for room in a full stream, and a recurring schedule continues after a clock that was far ahead.
     #[n(5)]
     V0_8,
 }

@@ -65,7 +65,9 @@ pub(crate) fn readers_are_woken(before: &[Reader], model: &Model, applied: &Appl
 fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     let mut expected = BTreeMap::new();
     for (name, stream) in &model.streams {
-        let recurring = stream.recurring.values().filter(|(_, it)| !it.is_paused).map(|(_, it)| it.due_ms);
+        let latest_ms = model.clock_ms.saturating_add_signed(model.offset_ms) + limits::SET_BACK_WAIT_MS_MAX;
+        let running = stream.recurring.values().filter(|(_, it)| !it.is_paused);
+        let recurring = running.map(|(_, it)| if Some(latest_ms) < it.moved_ms { 0 } else { it.due_ms });
         let due_ms = stream.scheduled.iter().map(|(ticket, _)| ticket.ms).chain(recurring).min();
         let due_ms = due_ms.map(|unix_ms| unix_ms.saturating_sub_signed(model.offset_ms));
         expected.extend(due_ms.map(|due_ms| (Timer::Schedule(name.clone()), due_ms)));
@@ -87,7 +89,11 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     }
     for (at_ms, timer) in core.timers().filter(|(_, timer)| !matches!(timer, Timer::Key(_))) {
         let deadline_ms = expected.remove(timer).ok_or_else(|| format!("{timer:?} at {at_ms} has nothing to do"))?;
-        let causes = ["timers: the stream has used its last id", "recurring: the leader had not computed the ticks"];
+        let causes = [
+            "timers: the stream has used its last id",
+            "recurring: the leader had not computed the ticks",
+            "recurring: a tick waited for room",
+        ];
         let may_be_postponed = timer.appends() && causes.iter().any(|cause| model.corners.0.contains_key(cause));
         let delay_ms = if may_be_postponed { limits::APPEND_RETRY_MS } else { limits::DELIVERY_INTERVAL_MS };
         if !(deadline_ms..=deadline_ms.max(model.clock_ms) + delay_ms).contains(&at_ms) {

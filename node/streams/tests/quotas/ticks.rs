@@ -1,4 +1,4 @@
-//! The write rate of a user bounds the sum of its recurring schedules.
+//! The write rate of a user bounds the sum of its recurring schedules, and a tick waits for room in a quota.
 
 use super::*;
 
@@ -61,6 +61,16 @@ fn a_cron_expression_counts_once_a_minute_unless_it_has_several_seconds() {
         let mut commands = (0..200).map(|n| SetRecurring { stream: format!("s{n}").parse().unwrap(), ..set.clone() });
         assert_eq!(commands.position(|set| node.apply(set.into()).outcome.is_err()), Some(fitting), "{expression}");
     }
+}
+
+#[test]
+fn a_tick_waits_until_another_key_makes_room_in_the_quota() {
+    let mut node = full("XADD a:other * f v; XSCHEDULE REPEAT a:s hourly EVERY 3600000 f v");
+    node.wait(3_600_000);
+    assert_eq!(length(&mut node, "a:s"), 0);
+    node.run("DEL a:other");
+    node.wait(limits::APPEND_RETRY_MS);
+    assert_eq!(length(&mut node, "a:s"), 1);
 }
 
 #[test]

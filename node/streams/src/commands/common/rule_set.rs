@@ -22,6 +22,7 @@ use crate::stream::group::Group;
 use crate::stream::group::moves::retries::{Retry, RetryOfLost};
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::{Class, Policy};
+use crate::stream::recurring::TickCounters;
 use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
 use crate::types::blob::Blob;
@@ -58,6 +59,11 @@ pub(crate) struct RuleSet {
     pub(crate) has_waiting_entries: fn(&Stream, u64) -> bool,
     /// A transaction is [checked](super::conditions) for a repetition, and for conditions that it breaks itself.
     pub(crate) checks_conditions: bool,
+
+    /// Returns true if a tick that finds its stream full is dropped. Otherwise it waits for room.
+    pub(crate) skip_tick_when_full: fn(&mut TickCounters) -> bool,
+    /// Recurring schedules store when they have moved, which reveals a clock that was ahead, and the ticks that they skip in a row.
+    pub(crate) tracks_ticks: bool,
 
     pub(crate) complete_policy: fn(Policy) -> Policy,
     /// A move of a group with a policy makes all deliveries after the new position outdated, and their acknowledgements count as refused.
@@ -126,6 +132,9 @@ impl RuleSet {
         refuses_expired_ids: true,
         has_waiting_entries: |stream, _| stream.has_waiting_entries(),
         checks_conditions: true,
+
+        skip_tick_when_full: |_| false,
+        tracks_ticks: true,
 
         complete_policy: Policy::with_default_backoff,
         outdates_deliveries: true,

@@ -7,11 +7,12 @@ use super::FireTimers;
 use super::deliveries::{Firing, retry_later};
 use crate::commands::common::apply::Context;
 use crate::encoding::block::BlockError;
-use crate::limits::{BLOCK_BYTES, CRON_RETRY_MS, CRON_STEPS_MAX, FIRED_ENTRIES_MAX};
+use crate::limits::{APPEND_RETRY_MS, BLOCK_BYTES, CRON_RETRY_MS, CRON_STEPS_MAX, FIRED_ENTRIES_MAX, TICK_RETRY_MS};
 use crate::state::State;
 use crate::stream::recurring::{Recurring, tick_fields};
 use crate::stream::schedule::Named;
 use crate::timers::Timer;
+use crate::types::entry::Fields;
 use crate::types::names::{ScheduleName, StreamName};
 use crate::types::recurrence::{CronTicks, Recurrence, Ticks};
 
@@ -47,6 +48,15 @@ impl State {
     }
 }
 
+/// What has become of the ticks of a schedule. It stays due unless they are done.
+enum Fired {
+    Done,
+    /// The stream is full, and the first of them has been due since this time in milliseconds since the Unix epoch.
+    WaitsForRoom(u64),
+    /// The stream has used its last id.
+    LacksId,
+}
+
 impl Firing {
     /// Moves the recurring schedules of a stream that are due on to their next ticks, and appends their entries.
     pub(super) fn fire_recurring(
@@ -56,6 +66,7 @@ impl Firing {
         computed: &[CronTicks],
         context: &mut Context<'_>,
     ) -> Result<(), BlockError> {
+        self.restart_ahead(stream, context);
         let Some(schedule) = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref()) else {
             return Ok(());
         };
@@ -70,53 +81,91 @@ impl Firing {
             let until_ms = context.now_ms.saturating_add(CRON_RETRY_MS);
             context.state.keyspace.postpone(stream, timer, &mut context.state.timers, until_ms);
         }
+        let mut waits_since_ms = None;
         for (name, ticks) in known {
             if !self.may_append() {
                 break;
             }
-            if !self.fire_ticks(stream, &name, ticks, context)? {
-                retry_later(stream, timer, context);
-                break;
+            match self.fire_ticks(stream, &name, ticks, context)? {
+                Fired::Done => {}
+                Fired::WaitsForRoom(due_ms) => _ = waits_since_ms.get_or_insert(due_ms),
+                Fired::LacksId => {
+                    retry_later(stream, timer, context);
+                    return Ok(());
+                }
             }
+        }
+        if let Some(since_ms) = waits_since_ms {
+            wait_for_room(stream, timer, since_ms, context);
         }
         Ok(())
     }
 
-    /// Returns false, and changes nothing, if the stream has used its last id.
+    /// Lets the schedules that have followed a wrong clock continue from the present.
+    fn restart_ahead(&mut self, stream: &StreamName, context: &mut Context<'_>) {
+        let now_ms = context.unix_ms();
+        while 0 < self.entries_left()
+            && let Some(schedule) = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref())
+            && let Some(name) = schedule.first_ahead(now_ms).cloned()
+            && let Some((fields, recurring)) = schedule.recurring(&name)
+        {
+            let (fields, mut recurring) = (fields.clone(), recurring.clone());
+            recurring.restart_at_present(now_ms);
+            self.store(stream, &name, fields, recurring, context);
+        }
+    }
+
+    fn store(
+        &mut self,
+        stream: &StreamName,
+        name: &ScheduleName,
+        fields: Fields,
+        recurring: Recurring,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
+            found.schedule_mut().set_named(name, Some(Named::Recurring(fields, Box::new(recurring))));
+            found.touch(context.index);
+        }
+        *self.fired.recurring.get_or_insert(0) += 1;
+    }
+
     fn fire_ticks(
         &mut self,
         stream: &StreamName,
         name: &ScheduleName,
         ticks: Ticks,
         context: &mut Context<'_>,
-    ) -> Result<bool, BlockError> {
+    ) -> Result<Fired, BlockError> {
         let found = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref()?.recurring(name));
         let Some((own_fields, mut recurring)) = found.map(|(fields, it)| (fields.clone(), it.clone())) else {
-            return Ok(true);
+            return Ok(Fired::Done);
         };
-        recurring.due_ms = ticks.next_ms;
+        let rules = context.state.rule_set();
+        let due_ms = std::mem::replace(&mut recurring.due_ms, ticks.next_ms);
+        recurring.moved_ms = rules.tracks_ticks.then_some(context.unix_ms());
         recurring.outstanding += ticks.count;
         if let Some(planned_ms) = ticks.planned_ms {
             let missed = std::mem::take(&mut recurring.outstanding).saturating_sub(1);
             recurring.counters.missed += missed;
             if self.overlaps(stream, &recurring, context)? {
                 recurring.counters.skipped_overlap += 1;
+                recurring.skipped_in_a_row = rules.tracks_ticks.then_some(recurring.skipped_in_a_row.unwrap_or(0) + 1);
             } else if is_full(stream, context)? {
-                recurring.counters.skipped_full += 1;
+                if !(rules.skip_tick_when_full)(&mut recurring.counters) {
+                    return Ok(Fired::WaitsForRoom(due_ms));
+                }
             } else {
                 let fields = tick_fields(&own_fields, name, planned_ms, missed).ok();
                 let Some(id) = fields.and_then(|fields| self.append(stream, &fields, None, context)) else {
-                    return Ok(false);
+                    return Ok(Fired::LacksId);
                 };
                 recurring.note_appended(planned_ms, id);
+                recurring.skipped_in_a_row = None;
             }
         }
-        if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
-            found.schedule_mut().set_named(name, Some(Named::Recurring(own_fields, Box::new(recurring))));
-            found.touch(context.index);
-        }
-        *self.fired.recurring.get_or_insert(0) += 1;
-        Ok(true)
+        self.store(stream, name, own_fields, recurring, context);
+        Ok(Fired::Done)
     }
 
     /// Returns true if the schedule names a group that has not finished its last entry, or the one before the triggers.
@@ -126,10 +175,9 @@ impl Firing {
         recurring: &Recurring,
         context: &Context<'_>,
     ) -> Result<bool, BlockError> {
-        let found =
-            recurring.no_overlap.as_ref().and_then(|group| context.state.keyspace.find_group(stream, group).ok());
-        let Some(((stream, group), last)) = found.zip(recurring.last) else { return Ok(false) };
-        for id in recurring.before_triggers.into_iter().chain([last.id]) {
+        let Some((group, ids)) = recurring.awaited() else { return Ok(false) };
+        let Ok((stream, group)) = context.state.keyspace.find_group(stream, group) else { return Ok(false) };
+        for id in ids {
             let is_unfinished = match stream.is_known_unfinished(group, id) {
                 Some(is_unfinished) => is_unfinished,
                 None => {
@@ -143,6 +191,16 @@ impl Firing {
         }
         Ok(false)
     }
+}
+
+/// Delays the timer of a full stream until something else is due. A change of the stream ends the delay. Other keys can make room in a
+/// quota, so the timer also fires again after as long as the tick has waited.
+fn wait_for_room(stream: &StreamName, timer: &Timer, since_ms: u64, context: &mut Context<'_>) {
+    let now_ms = context.unix_ms();
+    let pause_ms = now_ms.saturating_sub(since_ms).clamp(TICK_RETRY_MS, APPEND_RETRY_MS);
+    let next_ms = context.state.keyspace.stream(stream).and_then(|it| it.schedule.as_ref()?.next_due_ms(now_ms));
+    let until_ms = context.now_ms.saturating_add(next_ms.map_or(pause_ms, |next_ms| pause_ms.min(next_ms - now_ms)));
+    context.state.keyspace.postpone(stream, timer, &mut context.state.timers, until_ms);
 }
 
 fn is_full(stream: &StreamName, context: &mut Context<'_>) -> Result<bool, BlockError> {

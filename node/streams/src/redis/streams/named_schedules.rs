@@ -1,7 +1,7 @@
 //! The subcommands of XSCHEDULE for schedules with a name.
 
 use super::policy::{optional, positive};
-use super::schedule::{LIST_COUNT, fields, name};
+use super::schedule::{LIST_COUNT, fields, has_field, name};
 use crate::commands::{
     Answer, Command, DeleteSchedule, Outcome, PauseSchedule, Query, Reply, SetRecurring, TriggerSchedule,
 };
@@ -38,9 +38,13 @@ pub(crate) fn repeat(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
     } else {
         Recurrence::EveryMs(positive(arguments, "EVERY")?)
     };
-    // It would become a field, and the schedule would silently run in UTC or overlap.
-    if arguments.peek().is_some_and(|word| *word == "TZ" || *word == "NOOVERLAP") {
-        return Err(ErrorReply::err("syntax error, TZ and NOOVERLAP must precede EVERY or CRON"));
+    if matches!(recurrence, Recurrence::Cron(_)) && time_zone.is_none() && has_field(arguments, "TZ") {
+        return Err(ErrorReply::err(
+            "syntax error, TZ must precede CRON; a field with that name also needs the option",
+        ));
+    }
+    if has_field(arguments, "NOOVERLAP") {
+        return Err(ErrorReply::err("syntax error, NOOVERLAP must precede EVERY or CRON"));
     }
     let fields = fields(arguments, "xschedule|repeat")?;
     Ok(Call::command(SetRecurring { stream, name, recurrence, fields, no_overlap, declarer: None }, encode))

@@ -6,7 +6,7 @@ use crate::commands::{
     Answer, CancelScheduled, Command, Debounce, Due, Outcome, Query, Reply, RunScheduled, ScheduleEntry,
 };
 use crate::limits::COUNT_MAX;
-use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_start};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_start, is_word};
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads};
 use crate::redis::resp::Resp;
@@ -37,15 +37,28 @@ pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
         () => return Err(ErrorReply::err("syntax error, expected DELAY or AT")),
     };
     let due = due(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("the time must not be negative"))?);
-    let fields = fields(arguments, "xschedule|add")?;
-    Ok(Call::command(ScheduleEntry { stream, due, fields, idempotency, debounce }, encode))
+    // Many entries have a field `name`, so only this spelling and place reveal the option.
+    if debounce.is_none() && arguments.peek().is_some_and(|word| *word == "NAME") {
+        return Err(ErrorReply::err("syntax error, NAME must precede DELAY or AT"));
+    }
+    if let Some(option) = ["IDMP", "IDMPAUTO", "KEEPDUE"].into_iter().find(|option| has_field(arguments, option)) {
+        return Err(ErrorReply::err(format!("syntax error, {option} must precede DELAY or AT")));
+    }
+    let command = ScheduleEntry { stream, due, fields: fields(arguments, "xschedule|add")?, idempotency, debounce };
+    command.check_request("AT", "IDMPAUTO").map_err(|refusal| ErrorReply::err(refusal.to_string()))?;
+    Ok(Call::command(command, encode))
 }
 
-/// The remaining arguments, which are names and values.
+/// Returns true if an option is among the remaining arguments, where it would silently become a field.
+pub(super) fn has_field(arguments: &Arguments<'_>, option: &str) -> bool {
+    arguments.rest().iter().step_by(2).any(|name| is_word(name, option))
+}
+
 pub(super) fn name(arguments: &mut Arguments<'_>) -> Parsed<ScheduleName> {
     Ok(ScheduleName::from_bytes(arguments.next()?)?)
 }
 
+/// The remaining arguments, which are names and values.
 pub(super) fn fields(arguments: &Arguments<'_>, command: &str) -> Parsed<Fields> {
     let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity(command)) };
     Ok(Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)))?)

@@ -434,10 +434,10 @@ fn failed_entries_are_retried_moved_and_redriven() {
 fn scheduled_entries_are_listed_cancelled_and_appended() {
     check_replies(&[
         ("XSCHEDULE ADD s DELAY 60 f soon", "1070-1"),
-        ("XSCHEDULE ADD s AT 9000 f late", "9000-2"),
-        ("XSCHEDULE LIST s COUNT 1", "[9000-2 [[1070-1 [f soon]]] 2]"),
-        ("XSCHEDULE LIST s START 9000-2", "[0-0 [[9000-2 [f late]]] 2]"),
-        ("XSCHEDULE CANCEL s 9000-2 9000-3", "1"),
+        ("XSCHEDULE ADD s AT 99000000000 f late", "99000000000-2"),
+        ("XSCHEDULE LIST s COUNT 1", "[99000000000-2 [[1070-1 [f soon]]] 2]"),
+        ("XSCHEDULE LIST s START 99000000000-2", "[0-0 [[99000000000-2 [f late]]] 2]"),
+        ("XSCHEDULE CANCEL s 99000000000-2 99000000000-3", "1"),
         ("XLEN s", "0"),
         ("XRANGE s - +", "[[1070-0 [f soon]]]"),
         ("XSCHEDULE LIST other", "[0-0 [] 0]"),
