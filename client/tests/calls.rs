@@ -9,10 +9,11 @@ use futures::TryStreamExt;
 use millstream_client::{
     AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, Consumer, CreateGroup,
     DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, ListScheduled, Nack,
-    Operation, OperationResult, Policy, Range, Read, ReadGroup, RecurringSchedule, Redrive, Removal, Report, Schedule,
-    SetLastId, Settle, SettleAction, Trim,
+    Operation, OperationResult, Policy, Queue, Range, Read, ReadGroup, RecurringSchedule, Redrive, Removal, Report,
+    Schedule, SetLastId, Settle, SettleAction, Trim,
 };
 use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// `Append` as `append`, `DeleteEntries` as `delete_entries`.
 fn snake(name: &str) -> String {
@@ -68,6 +69,7 @@ async fn every_rpc_has_a_method() {
     let _ = client.list_groups("s", None).await;
     let _ = client.list_consumers("s", "g", None).await;
     let _ = client.batch(Batch::new().add(Operation::delete_all())).await;
+    let _ = client.declare_queue(Queue::new("s", "g")).await;
     let _ = client.set_policy("s", "g", Policy::new()).await;
     let _ = client.get_policy("s", "g").await;
     let _ = client.pause_group("s", "g").await;
@@ -229,12 +231,15 @@ async fn a_status_report_has_the_fields_that_the_status_lacks() {
 
 #[tokio::test(start_paused = true)]
 async fn a_port_for_redis_clients_is_named() {
-    use tokio::io::AsyncWriteExt;
-
+    // Like a node's Redis port, it ends a connection that begins with HTTP/2 without an answer.
     let redis = |_: String| async {
         let (client, mut server) = tokio::io::duplex(1 << 16);
-        server.write_all(b"-ERR unknown command 'PRI'\r\n").await?;
-        tokio::spawn(async move { tokio::io::copy(&mut server, &mut tokio::io::sink()).await });
+        tokio::spawn(async move {
+            if server.read_u8().await? == b'*' {
+                server.write_all(b"+PONG\r\n").await?;
+            }
+            std::io::Result::Ok(())
+        });
         Ok(client)
     };
     let options = millstream_client::ClientOptions { connector: std::sync::Arc::new(redis), ..Default::default() };

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -11,49 +11,24 @@ trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 
 /// A connection of any type.
-pub struct BoxedIo {
-    io: Box<dyn Io>,
-    checks_next_byte: bool,
-}
+pub struct BoxedIo(Box<dyn Io>);
 
 impl BoxedIo {
     /// Wraps a connection.
     pub fn new(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Self {
-        Self { io: Box::new(io), checks_next_byte: false }
-    }
-
-    /// Fails with the cause if the first byte is of another protocol. HTTP/2 would only report a frame of an invalid size.
-    pub(super) fn expecting_http2(self) -> Self {
-        Self { checks_next_byte: true, ..self }
-    }
-}
-
-fn wrong_port(first_byte: u8) -> Option<&'static str> {
-    match first_byte {
-        b'+' | b'-' => Some("this is a port for Redis clients: use the node's gRPC port, by default 7420"),
-        b'H' => Some("this is an HTTP port, as for metrics: use the node's gRPC port, by default 7420"),
-        // The record type of an alert.
-        0x15 => Some("the port uses TLS, and the client does not"),
-        _ => None,
+        Self(Box::new(io))
     }
 }
 
 impl AsyncRead for BoxedIo {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        ready!(Pin::new(&mut *self.io).poll_read(cx, buf))?;
-        if std::mem::take(&mut self.checks_next_byte)
-            && let Some(problem) = buf.filled().get(before).copied().and_then(wrong_port)
-        {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, problem)));
-        }
-        Poll::Ready(Ok(()))
+        Pin::new(&mut *self.0).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for BoxedIo {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.io).poll_write(cx, buf)
+        Pin::new(&mut *self.0).poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -61,19 +36,19 @@ impl AsyncWrite for BoxedIo {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.io).poll_write_vectored(cx, bufs)
+        Pin::new(&mut *self.0).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
+        self.0.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.io).poll_flush(cx)
+        Pin::new(&mut *self.0).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.io).poll_shutdown(cx)
+        Pin::new(&mut *self.0).poll_shutdown(cx)
     }
 }
 

@@ -49,6 +49,7 @@ pub(crate) struct KeepAlive {
     /// A health check has been sent to learn `node`.
     was_asked: AtomicBool,
     has_timed_out: AtomicBool,
+    was_answered: AtomicBool,
 }
 
 impl KeepAlive {
@@ -60,6 +61,7 @@ impl KeepAlive {
             node: OnceLock::new(),
             was_asked: false.into(),
             has_timed_out: false.into(),
+            was_answered: false.into(),
         })
     }
 
@@ -71,6 +73,11 @@ impl KeepAlive {
     /// Whether a part of a response has just arrived.
     pub(crate) fn is_receiving(&self) -> bool {
         self.received.lock().elapsed() < INTERVAL
+    }
+
+    /// For a connection that has failed: whether the other end has ended it before any response.
+    pub(super) fn was_turned_away(&self) -> bool {
+        !self.was_answered.load(Ordering::Relaxed) && !self.has_timed_out.load(Ordering::Relaxed)
     }
 
     /// Returns when a ping has no answer in time.
@@ -137,6 +144,7 @@ impl InProgress {
 
     /// Records the metadata of the response.
     pub(crate) fn answered(&self, metadata: &HeaderMap) {
+        self.0.was_answered.store(true, Ordering::Relaxed);
         if self.0.node.get().is_none()
             && let Some(node) = metadata.get(NODE)
         {

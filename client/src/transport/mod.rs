@@ -7,5 +7,6 @@ pub(crate) mod endpoints;
 pub(crate) mod grpc;
 pub(crate) mod keep_alive;
 pub(crate) mod pool;
+mod port;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;

@@ -4,7 +4,7 @@
 //! requests that were not sent can be retried without a request identity. It also avoids the queues and tasks that the channel
 //! and hyper need for each call. Load balancing and reconnection in the background are not supported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use millstream_proto::Yielding;
 
 use super::connection::Connection;
 use super::endpoints::Address;
-use super::grpc;
 use super::keep_alive::{Ask, KeepAlive, NODE};
+use super::{grpc, port};
 use crate::Connector;
 use crate::lock::Mutex;
 
@@ -45,6 +45,8 @@ pub(crate) struct Pool {
 struct Slots {
     by_address: BTreeMap<Address, (u64, Connecting)>,
     last_number: u64,
+    /// The addresses whose last connection was ended before any response. They may be ports of another protocol.
+    doubtful: BTreeSet<Address>,
 }
 
 impl Pool {
@@ -76,8 +78,17 @@ impl Pool {
         slots.last_number += 1;
         let number = slots.last_number;
         let ask = ask(self.connector.clone(), address.clone());
-        let connecting =
-            connect(self.connector.clone(), address.clone(), number, self.timeout, Some(ask)).boxed().shared();
+        let (connector, timeout, target) = (self.connector.clone(), self.timeout, address.clone());
+        let is_doubtful = slots.doubtful.contains(address);
+        let connecting = async move {
+            if is_doubtful
+                && let Ok(Some(problem)) = tokio::time::timeout(timeout, port::mismatch(&*connector, &target)).await
+            {
+                return Err(format!("cannot connect to {target}: {problem}"));
+            }
+            connect(connector, target, number, timeout, Some(ask)).await
+        };
+        let connecting = connecting.boxed().shared();
         slots.by_address.insert(address.clone(), (number, connecting.clone()));
         (number, connecting)
     }
@@ -85,8 +96,14 @@ impl Pool {
     /// The next call opens a new connection, unless that has already happened. Calls on the old one continue.
     pub(crate) fn discard(&self, address: &Address, number: u64) {
         let mut slots = self.slots();
-        if slots.by_address.get(address).is_some_and(|(current, _)| *current == number) {
-            slots.by_address.remove(address);
+        if slots.by_address.get(address).is_some_and(|(current, _)| *current == number)
+            && let Some((_, connecting)) = slots.by_address.remove(address)
+            && let Some(Ok(connection)) = connecting.peek()
+        {
+            match connection.keep_alive.was_turned_away() {
+                true => slots.doubtful.insert(address.clone()),
+                false => slots.doubtful.remove(address),
+            };
         }
     }
 
@@ -122,7 +139,7 @@ async fn connect(
             .initial_max_send_streams(FIRST_STREAMS_MAX)
             .max_header_list_size(HEADER_BYTES_MAX)
             .enable_push(false)
-            .handshake(io.expecting_http2())
+            .handshake(io)
             .await
             .map_err(|error| error.to_string())
     };
