@@ -38,8 +38,9 @@ impl Projection {
                 _ = self.keys.insert(appended.id, append.fields.clone())
             }
             (Command::ReadGroup(read), Reply::Delivered(delivered)) => return self.check_read(read, delivered),
-            (Command::Ack(ack), Reply::Acked(acked)) if 0 < acked.acknowledged => {
-                self.finished.extend(ack.ids.iter().filter(|id| self.delivered.contains(id)));
+            (Command::Ack(ack), Reply::Acked(acked)) => {
+                // A delivery from before a move ends without counting.
+                self.finished.extend(ack.ids.iter().filter(|id| 0 < acked.acknowledged && self.delivered.contains(id)));
                 self.in_flight.retain(|id| !ack.ids.contains(id));
             }
             (Command::Settle(failure), _) => {

@@ -37,6 +37,12 @@ pub(crate) struct StreamInfo {
     pub(super) is_snapshot: bool,
 }
 
+/// The default of Redis counts as ours, so that a copy remembers as many idempotency keys as a new stream does.
+fn keys_max_of_copy(keys_max: u64) -> u64 {
+    const DEFAULT_OF_REDIS: u64 = 100;
+    if keys_max == DEFAULT_OF_REDIS { millstream_streams::limits::IDEMPOTENCY_KEYS_DEFAULT.into() } else { keys_max }
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Group {
     pub(super) last_id: EntryId,
@@ -57,7 +63,7 @@ impl StreamInfo {
             length: stream.field("length")?.parse()?,
             last_id: stream.field("last-generated-id")?.parse()?,
             entries_added_in_server: number(stream, "entries-added")?.unwrap_or(0),
-            idempotency: number(stream, "idmp-duration")?.zip(number(stream, "idmp-maxsize")?),
+            idempotency: number(stream, "idmp-duration")?.zip(number(stream, "idmp-maxsize")?.map(keys_max_of_copy)),
             idempotency_keys: number(stream, "iids-tracked")?.unwrap_or(0),
             ..Self::default()
         };

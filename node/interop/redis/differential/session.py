@@ -25,7 +25,7 @@ ATTEMPTS = 5
 # Seconds after which a command may be too late for the blocked commands of an Overlap.
 IN_TIME_S = OVERLAP_MS / 2000
 # The settings that a sequence may change on its first connection, with their initial values.
-SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"100")]
+SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"10000")]
 SETTINGS += [(b"maxmemory", b"0"), (b"notify-keyspace-events", b"")]
 
 CONTAINERS = {b"XGROUP", b"XINFO", b"CLIENT", b"COMMAND", b"OBJECT", b"CONFIG", b"MEMORY", b"SCRIPT", b"FUNCTION", b"PUBSUB"}
@@ -104,6 +104,13 @@ class Sides:
         self.rules = rules
         self.plant = plant
         self.control = [[Connection(*node) for node in nodes] for nodes in addresses]
+        # Redis remembers fewer idempotency keys by default.
+        self.reset_settings()
+
+    def reset_settings(self) -> None:
+        for control in self.control:
+            for setting in SETTINGS:
+                control[0].ask(b"CONFIG", b"SET", *setting)
 
     def close(self) -> None:
         for connection in self.control[0] + self.control[1]:
@@ -135,9 +142,7 @@ class Sides:
             for connection in {step.connection for step in steps if isinstance(step, Listen)}:
                 run.listen(Listen([Command([b"RESET"])], connection))
             run.close()
-            for control in self.control:
-                for setting in SETTINGS:
-                    control[0].ask(b"CONFIG", b"SET", *setting)
+            self.reset_settings()
 
 
 class Run:

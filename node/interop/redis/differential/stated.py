@@ -158,7 +158,7 @@ def drop_fields(view: View, after: bytes, fields: dict[bytes, Callable[[int], bo
 def idempotency_fields(asked: Asked) -> str | None:
     fields: dict[bytes, Callable[[int], bool]] = {
         b"idmp-duration": lambda value: value == 100,
-        b"idmp-maxsize": lambda value: value == 100,
+        b"idmp-maxsize": lambda value: value == 10000,
     }
     for name in (b"pids-tracked", b"iids-tracked", b"iids-added", b"iids-duplicates"):
         fields[name] = lambda value: value == 0

@@ -42,7 +42,7 @@ def array(*items: bytes | str | int) -> bytes:
     return b"*%d\r\n" % len(items) + b"".join(one(item) for item in items)
 
 
-IDMP = ("idmp-duration", 100, "idmp-maxsize", 100, "pids-tracked", 0, "iids-tracked", 0, "iids-added", 0)
+IDMP = ("idmp-duration", 100, "idmp-maxsize", 10000, "pids-tracked", 0, "iids-tracked", 0, "iids-added", 0)
 
 
 def stream(length: int, added: int, deleted: str, first: str, lag: bytes | int) -> bytes:

@@ -305,7 +305,10 @@ mod tests {
         assert_eq!(get("hz"), [("hz".into(), "20".into())]);
         assert!(settings.set(&[(b"no-such", b"1")]).is_err());
         assert_eq!(settings.set(&[(b"list-max-ziplist-size", b"4")]), Ok(()));
-        assert_eq!(get("stream-idmp-*"), [("stream-idmp-duration", "100"), ("stream-idmp-maxsize", "100")].map(owned));
+        assert_eq!(
+            get("stream-idmp-*"),
+            [("stream-idmp-duration", "100"), ("stream-idmp-maxsize", "10000")].map(owned)
+        );
     }
 
     #[test]

@@ -29,8 +29,13 @@ pub fn check<E>(
                 false => check_one(permission, &[&settle.stream]).map(|()| checked.push(permission.index)),
             });
         }
-        Command::DeclareQueue(declare) if declare.delete_finished => {
-            check_one(const { named("xcfgset") }, &[&declare.stream])?;
+        // A user such as `+@stream -xgroup|policy` must not get the parts of a declaration in this way.
+        Command::DeclareQueue(declare) => {
+            check_one(const { named("xgroup|create") }, &[&declare.stream])?;
+            check_one(const { named("xgroup|policy") }, &command.keys())?;
+            if declare.delete_finished {
+                check_one(const { named("xcfgset") }, &[&declare.stream])?;
+            }
             permission_of(command)
         }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),

@@ -55,3 +55,25 @@ fn a_second_creation_changes_neither_the_id_nor_the_version() {
     let state = Fixture::of(&story).store().restore();
     assert_eq!((state.cluster_id(), state.feature_level(), state.rules()), (Some("mill"), 13, Rules::V0_7));
 }
+
+fn story_of_defaults() -> Vec<Proposal> {
+    let mut node = Node::following(Rules::V0_7);
+    node.run("XDEFAULTS SET old RETENTION MAXLEN 5 KEEPREF POLICY LEASE 100; XGROUP CREATE old g 0 MKSTREAM");
+    node.apply(FinishUpgrade { version: levels::Version::V0_8 }.into()).outcome.unwrap();
+    node.run(
+        "XDEFAULTS SET new RETENTION MAXLEN 5; XGROUP QUEUE new g BACKOFF 0 0; XGROUP QUEUE jobs g DELETEFINISHED",
+    );
+    node.log
+}
+
+#[test]
+fn queues_and_sparing_retentions_of_version_14_stay_readable() {
+    let now = || Fixture::stored(&story_of_defaults(), 4);
+    let fixture = fixture("version-14-defaults", now);
+    check(&fixture, &story_of_defaults());
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    let references = ["old", "new", "jobs"]
+        .map(|name| state.stream_info(&name.parse().unwrap()).unwrap().config.retention.references);
+    assert_eq!(references, [References::Spare, References::Spare, References::Acked]);
+}

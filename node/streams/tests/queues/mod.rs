@@ -2,14 +2,18 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 mod backlogs;
+mod cancellations;
 mod capacity;
 mod changes;
+mod declarations;
 mod defaults;
 mod expiry;
 mod failures;
 mod outlines;
 mod pairs;
+mod rebuilds;
 mod repetitions;
+mod retentions;
 mod trims;
 mod work;
 mod workers;

@@ -29,7 +29,7 @@ pub(super) async fn run(workload: Workload) {
     let mut client = Client(RespClient::new(net.clone(), resp_addresses, rng.fork("resp"), DEADLINE, marks.clone()));
     for (stream, policy) in [
         (EVENTS, "ORDERBY key LOOKAHEAD 2 BACKOFF 200 200"),
-        (RISKY, "LEASE 200 MAXDELIVERIES 2 DEADLETTER projection-dead"),
+        (RISKY, "LEASE 200 BACKOFF 1 1 MAXDELIVERIES 2 DEADLETTER projection-dead"),
         (SHORT_LIVED, "NONE"),
     ] {
         let set_up = format!("XGROUP CREATE {stream} g 0 MKSTREAM; XGROUP POLICY {stream} g {policy}");

@@ -119,7 +119,9 @@ impl Client {
         for line in [
             format!("XGROUP CREATE $ {GROUP} 0 MKSTREAM"),
             format!("XCAPACITY $ MAXUNFINISHED {CAPACITY}"),
-            format!("XGROUP POLICY $ {GROUP} {first}"),
+            // The default backoff would outlast the run.
+            format!("XGROUP POLICY $ {GROUP} BACKOFF 1 1"),
+            format!("XGROUP POLICY $ {GROUP} UPDATE {first}"),
             format!("XGROUP POLICY $ {GROUP} UPDATE {second} {}", if reorders { "LOOKAHEAD 4" } else { "" }),
         ] {
             while self.send(&[&line]).await.is_none() {
