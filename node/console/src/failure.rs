@@ -59,9 +59,42 @@ impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::StreamNotFound { .. } | Refusal::GroupNotFound { .. } => Self::not_found(sentence(refusal)),
+            Refusal::InvalidArgument { ref field, .. } | Refusal::LimitExceeded { ref field, .. } => {
+                let label = label_for(field).unwrap_or(field);
+                Self::invalid(sentence(refusal.to_string().replacen(field, label, 1)))
+            }
             refusal => Self::invalid(sentence(refusal)),
         }
     }
+}
+
+/// The label that a field of a refusal has in the forms.
+fn label_for(field: &str) -> Option<&'static str> {
+    Some(match field {
+        "policy.lease_ms" => "the lease",
+        "policy.backoff.min_ms" => "the first backoff",
+        "policy.backoff.max_ms" => "the longest backoff",
+        "policy.jitter_percent" => "the jitter",
+        "policy.max_deliveries" => "the maximum of deliveries",
+        "policy.dead_letter_stream" => "the dead-letter stream",
+        "policy.max_wait_ms" => "the longest wait",
+        "policy.deadline_field" => "the deadline field",
+        "policy.circuit_breaker.failures" => "the number of failures in a row",
+        "policy.circuit_breaker.pause_ms" => "the pause",
+        "policy.max_in_flight" => "the maximum in flight",
+        "policy.max_in_flight_per_consumer" => "the maximum for each consumer",
+        "policy.max_in_flight_per_tenant" => "the maximum for each tenant",
+        "policy.rate_limit.entries" => "the rate limit",
+        "policy.rate_limit.period_ms" => "the period",
+        "policy.rate_limit.field" => "the rate field",
+        "policy.rate_limit.burst" => "the burst",
+        "policy.ordering_key" => "the ordering key",
+        "policy.priority_field" => "the priority field",
+        "policy.fairness_field" => "the fairness field",
+        "policy.lookahead" => "the lookahead",
+        "retention.max_age_ms" => "the maximum age",
+        _ => return None,
+    })
 }
 
 impl From<service::Error> for Failure {

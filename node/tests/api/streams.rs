@@ -112,7 +112,7 @@ async fn settings_change_one_by_one() {
     let create = |request| pb::ConfigureStreamRequest { create_stream: true, ..request };
     check_refused(c.streams.configure_stream(create(nothing)).await, "INVALID_ARGUMENT", &[]);
     let configured = c.streams.configure_stream(create(keys.clone())).await.expect("configured").into_inner();
-    let no_retention = pb::Retention { references: pb::References::Keep.into(), ..Default::default() };
+    let no_retention = pb::Retention::default();
     let expected =
         pb::StreamConfig { idempotency_duration_s: 100, idempotency_keys_max: 7, retention: Some(no_retention) };
     assert_eq!(configured.config, Some(expected));

@@ -50,7 +50,7 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
         ("policy.max_deliveries", pb::Policy { dead_letter_stream: None, ..policy.clone() }),
         ("policy.dead_letter_stream", pb::Policy { dead_letter_stream: Some("s".into()), ..policy.clone() }),
         ("policy.dead_letter_stream", pb::Policy { dead_letter_stream: Some(String::new()), ..policy.clone() }),
-        ("policy.jitter_percent", pb::Policy { backoff: None, ..policy.clone() }),
+        ("policy.jitter_percent", pb::Policy { jitter_percent: Some(0), ..policy.clone() }),
         ("policy.filter[0].test", pb::Policy { filter: vec![condition(None)], ..policy.clone() }),
         ("policy.rate_limit.field", pb::Policy { fairness_field: Some("user".into()), ..policy.clone() }),
     ] {
@@ -63,6 +63,21 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
     let get = pb::GetPolicyRequest { stream: "s".into(), group: "g".into(), options: None };
     let found = client.clone().get_policy(get).await.expect("described").into_inner();
     assert_eq!((found.policy, found.paused), (Some(policy), true));
+}
+
+#[tokio::test]
+async fn a_queue_is_declared_once() {
+    let node = Node::start(|_| ()).await;
+    let client = DeliveryServiceClient::new(node.clients.channel.clone());
+    let declare = async |policy| {
+        let request = pb::DeclareQueueRequest { stream: "s".into(), group: "g".into(), policy, ..Default::default() };
+        client.clone().declare_queue(request).await.expect("declared").into_inner().changed
+    };
+    let longer = pb::Policy { lease_ms: Some(60_000), ..Default::default() };
+    assert_eq!([declare(None).await, declare(Some(longer)).await, declare(None).await], [true, true, false]);
+    let get = pb::GetPolicyRequest { stream: "s".into(), group: "g".into(), options: None };
+    let policy = client.clone().get_policy(get).await.expect("described").into_inner().policy.expect("a policy");
+    assert_eq!((policy.lease_ms, policy.dead_letter_stream), (Some(60_000), Some("s:dead".into())));
 }
 
 #[tokio::test]

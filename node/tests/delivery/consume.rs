@@ -109,7 +109,8 @@ impl Call {
 async fn prepare(cluster: &Cluster, node: u64, policy: &str, entries: u64) -> Redis {
     let mut redis = Redis::connect(cluster, node);
     assert_eq!(redis.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
-    assert_eq!(redis.ask(&format!("XGROUP POLICY s g {policy}")).await, "OK");
+    assert_eq!(redis.ask("XGROUP POLICY s g BACKOFF 0 0").await, "OK");
+    assert_eq!(redis.ask(&format!("XGROUP POLICY s g UPDATE {policy}")).await, "OK");
     for id in 1..=entries {
         redis.ask(&format!("XADD s {id} field value")).await;
     }

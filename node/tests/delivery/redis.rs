@@ -13,7 +13,8 @@ fn delivery(ids: &[&str]) -> String {
 
 async fn create_group(client: &mut Redis, policy: &str) {
     assert_eq!(client.ask("XGROUP CREATE s g 0 MKSTREAM").await, "OK");
-    assert_eq!(client.ask(&format!("XGROUP POLICY s g {policy}")).await, "OK");
+    assert_eq!(client.ask("XGROUP POLICY s g BACKOFF 0 0").await, "OK");
+    assert_eq!(client.ask(&format!("XGROUP POLICY s g UPDATE {policy}")).await, "OK");
     assert!(client.ask("XINFO POLICY s g").await.starts_with(r#"["has-policy" :1"#));
 }
 
@@ -208,5 +209,20 @@ fn a_dead_letter_stream_needs_permission_to_write() {
         assert_eq!(ada.ask("XGROUP POLICY s g ORDERBY DEADLETTER DEADLETTER other").await, no_key);
         assert_eq!(ada.ask("XGROUP POLICY s g DEADLETTER dead").await, "OK");
         assert_eq!(ada.ask("XREDRIVE dead s g").await, no_key, "a redrive reads the dead letters");
+    });
+}
+
+#[test]
+fn a_declaration_needs_the_permissions_of_its_parts() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let [mut admin, mut ada] = [(); 2].map(|()| Redis::connect(&cluster, 1));
+        assert_eq!(admin.ask("ACL SETUSER ada on >secret ~s +@stream -xcfgset -xgroup|policy").await, "OK");
+        assert_eq!(ada.ask("AUTH ada secret").await, "OK");
+        for permission in ["~s:dead", "+xgroup|policy", "+xcfgset"] {
+            assert!(ada.ask("XGROUP QUEUE s g DELETEFINISHED").await.starts_with("-NOPERM"), "{permission}");
+            assert_eq!(admin.ask(&format!("ACL SETUSER ada {permission}")).await, "OK");
+        }
+        assert_eq!(ada.ask("XGROUP QUEUE s g DELETEFINISHED").await, "OK");
     });
 }

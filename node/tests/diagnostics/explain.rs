@@ -240,7 +240,7 @@ fn the_explanation_of_a_suspect_says_that_its_worker_waits() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        let policy = "XGROUP POLICY s g LEASE 100 MAXDELIVERIES 2 DEADLETTER dead";
+        let policy = "XGROUP POLICY s g LEASE 100 BACKOFF 0 0 MAXDELIVERIES 2 DEADLETTER dead";
         prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", policy, "XREADGROUP GROUP g ada STREAMS s >"]).await;
         while redis.ask("XPENDING s g - + 1 ada").await.contains("1-0") {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;

@@ -5,7 +5,7 @@ use millstream_proto::v1::{self as pb, Finding, GroupHealth};
 use super::explain::check;
 use super::{client, prepare};
 use crate::resp::support::{Redis, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, client_address, run};
 
 const READ: &str = "XREADGROUP GROUP g ada STREAMS s >";
 
@@ -83,5 +83,30 @@ fn a_full_memory_quota_is_named() {
         let redis = &mut Redis::connect(&cluster, 1);
         prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XQUOTA SET s MAXMEMORY 1"]).await;
         check(&cluster, None, Finding::UpToDate, &["quota of 1 byte of memory"]).await;
+    });
+}
+
+#[test]
+fn a_held_retention_and_a_missing_ordering_key_show_in_explanations_and_in_health() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let warnings = async || {
+            let report = cluster.client([1]).status_report(&client_address(1)).await.expect("a status");
+            report.health_facts[0].group_problems.clone()
+        };
+        prepare(redis, &["XDEFAULTS SET s RETENTION MAXLEN 1", "XGROUP QUEUE s g ORDERBY customerId"]).await;
+        redis.ask_all(&["XADD s * customer 1"; 3]).await;
+        check(&cluster, None, Finding::FieldMissing, &["ordering key \"customerId\"", "far beyond its retention"])
+            .await;
+        let [held, missing] = &warnings().await[..] else { panic!("two warnings") };
+        assert!(held.contains("the group \"g\" holds the stream \"s\"") && missing.contains("\"customerId\""));
+
+        prepare(redis, &["XGROUP POLICY s g UPDATE ORDERBY customer"]).await;
+        check(&cluster, None, Finding::HoldsRetention, &["--references keep"]).await;
+        prepare(redis, &["XGROUP SETID s g $"]).await;
+        while !warnings().await.is_empty() {
+            tokio::task::yield_now().await;
+        }
     });
 }

@@ -144,9 +144,10 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
     let Some(position) = admin.read_by_all(stream).filter(|_| 0 < beyond.number()) else { return Ok(sentences) };
     let read = admin.count_entries(stream, EntryId::MIN, position).await?;
     let is_unread = read.number() < beyond.number() && !matches!(read, Amount::MoreThan(_));
+    let spares = matches!(limits.references, References::Acked | References::Spare);
     if is_unread && admin.have_all_passed(stream, position) {
         // A group has read ahead, so only the fields of each entry would tell whether it was delivered.
-        if limits.references == References::Acked {
+        if spares {
             sentences = vec![format!(
                 "This deletes {} of {length}, except for those that are unread or pending.",
                 entries(beyond)
@@ -154,7 +155,7 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
         } else {
             sentences.push("A group may not have read some of these, which wait for their keys or turns.".to_owned());
         }
-    } else if limits.references == References::Acked {
+    } else if spares {
         let bound = if is_unread { read } else { beyond };
         sentences = vec![format!("This deletes {} of {length}, except for those that are pending.", entries(bound))];
     } else if is_unread {

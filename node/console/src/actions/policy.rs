@@ -174,7 +174,9 @@ fn bytes<'a>(sent: &str, old: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
 
 fn backoff(form: &Parameters) -> Result<Option<Backoff>> {
     match (duration(form, "backoff-min", "The first backoff")?, duration(form, "backoff-max", "The longest backoff")?) {
-        (Some(min_ms), max_ms) => Ok(Some(Backoff { min_ms, max_ms: max_ms.unwrap_or(min_ms) })),
+        (Some(0), None) => Ok(Some(Backoff::NO_PAUSE)),
+        (Some(min_ms), None) => Ok(Some(Backoff { min_ms, max_ms: min_ms.max(Backoff::DEFAULT.max_ms) })),
+        (Some(min_ms), Some(max_ms)) => Ok(Some(Backoff { min_ms, max_ms })),
         (None, Some(_)) => Err(Failure::invalid("The longest backoff needs a first backoff.")),
         (None, None) => Ok(None),
     }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::retries::Routed;
 use super::waiting::{Wait, nothing_delivered};
-use crate::{Error, Result, Service};
+use crate::{Error, Freshness, Result, Service};
 
 const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
 
@@ -46,9 +46,11 @@ impl InternalCommands<'_> {
         // Only the leader knows for sure that the upgrade is not finished.
         if let Ok(Some(Committed { outcome: Err(refusal), .. })) | Err(Error::Refused(refusal)) = &routed
             && refusal.is_unsupported()
-            && let Some(earlier) = command.with_retentions_of_previous_version()
         {
-            routed = Box::pin(self.0.route(request, caller, &earlier, None::<Wait<'_, Pending<()>>>)).await;
+            Box::pin(self.0.barrier(Freshness::Linearizable)).await?;
+            if let Some(named) = self.0.replica.with_state(|state| state.with_named_references(command)) {
+                routed = Box::pin(self.0.route(request, caller, &named, None::<Wait<'_, Pending<()>>>)).await;
+            }
         }
         match (routed?, command) {
             (Some(committed), _) => Ok(committed),

@@ -261,12 +261,14 @@ impl Model {
         }
         let mut results = Vec::new();
         for id in ids {
-            let acknowledged = stream.groups.get_mut(group_name).unwrap().take(*id).is_some();
-            if !acknowledged {
+            let ended = stream.groups.get_mut(group_name).unwrap().take(*id);
+            if ended.is_some() {
+                stream.last_change_index = index;
+            }
+            if ended.is_none_or(|pending| pending.replay.is_some()) {
                 results.push(Removal::NotFound);
                 continue;
             }
-            stream.last_change_index = index;
             let dangling = !stream.is_live(*id);
             let result = match stream.delete(*id, *references, &mut self.corners).0 {
                 Removal::Referenced => {
@@ -406,7 +408,19 @@ impl Model {
                 None => continue,
             };
             let is_own = group.find(*id).is_some_and(|it| it.consumer.as_ref() == Some(consumer));
-            let counts = !ids_only || group.policy.is_some() && !is_own;
+            let is_just_claimed = |it: &&Pending| {
+                let lost_at = it
+                    .failure
+                    .as_ref()
+                    .filter(|_| it.is_claim)
+                    .map(|[_, deliveries, _]| deliveries.parse::<u64>().unwrap());
+                lost_at.map(|count| count.saturating_add(1)) == Some(it.delivery_count)
+                    && now_ms - it.delivered_ms < limits::SAME_CLAIM_MS
+            };
+            let same_delivery =
+                group.find(*id).filter(|_| is_own && *min_idle_ms == 0 && !ids_only).filter(is_just_claimed);
+            let counts = if *ids_only { group.policy.is_some() && !is_own } else { same_delivery.is_none() };
+            let delivered_ms = same_delivery.map_or(delivered_ms, |it| it.delivered_ms);
             let is_loss = counts && (!is_own || 0 < *min_idle_ms);
             let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
             let is_suspect = is_suspect || is_own && delivery_count.is_none() && group.is_suspect_if_repeated(*id);

@@ -402,7 +402,9 @@ impl Model {
         };
         let _exists = after.create_group(index, &create);
         let present = after.group(&stream, &group)?.policy.clone().unwrap_or_default();
-        let policy = Some(Box::new(completed(completed(*options, present), *defaults)));
+        let own = completed(*options, present);
+        let max_deliveries = defaults.max_deliveries.filter(|_| own.ordering_key.is_none());
+        let policy = Some(Box::new(completed(own, Policy { max_deliveries, ..*defaults })));
         after.set_policy(index, &SetPolicy { stream: stream.clone(), group: group.clone(), policy, update: None })?;
         let retention = Retention { max_length: Some(0), references: References::Acked, ..Retention::default() };
         if delete_finished && after.streams[&stream].config.retention != retention {

@@ -245,7 +245,7 @@ impl Model {
         }
         let marks = (stream.waits_for_group, stream.has_own_retention);
         if let Some(retention) = retention {
-            let is_acked = retention.references == References::Acked && retention.has_limit();
+            let is_acked = stream.config.retention.references == References::Acked && retention.has_limit();
             stream.waits_for_group |= is_acked && stream.groups.is_empty();
             stream.has_own_retention = retention.has_limit();
         }

@@ -66,11 +66,16 @@ impl Apply for AckAndDelete {
         };
         let mut acknowledged = false;
         for (id, result) in self.ids.iter().zip(&mut results) {
-            let was_pending = stream.with_group(&self.group).is_some_and(|(_, group)| group.remove_pending(*id));
-            if !was_pending {
+            let Some((_, group)) = stream.with_group(&self.group) else { continue };
+            let is_outdated = rules.outdates_deliveries && group.queue().replays(*id);
+            if !group.remove_pending(*id) {
                 continue;
             }
             acknowledged = true;
+            // The group was moved back, and needs the entry again.
+            if is_outdated {
+                continue;
+            }
             if crate::mutant!(AckDeleteKeeps) {
                 *result = Removal::Deleted;
                 continue;

@@ -142,7 +142,15 @@ impl Apply for Claim {
             };
             // Workers also claim their own entries only to reset the idle time. They have lost no delivery then.
             let is_renewal = self.min_idle_ms == 0 && pending.is_some_and(|it| it.consumer == Some(consumer));
-            let counts = !self.ids_only || (rules.is_delivery_without_fields)(group, id, consumer);
+            let same_delivery =
+                pending.filter(|it| is_renewal && !self.ids_only && (rules.has_just_claimed)(group, it, now_ms));
+            let counts = if self.ids_only {
+                (rules.is_delivery_without_fields)(group, id, consumer)
+            } else {
+                same_delivery.is_none()
+            };
+            // With a new time, a worker could repeat that delivery forever.
+            let delivered_ms = same_delivery.map_or(delivered_ms, |it| it.delivered_ms);
             let is_suspect = if !counts {
                 false
             } else if !is_renewal {

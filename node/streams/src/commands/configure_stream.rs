@@ -57,7 +57,7 @@ impl Apply for ConfigureStream {
         let has_limit = self.retention.is_some_and(|it| it.has_limit());
         let is_own = if has_limit { Some(true) } else { self.is_like_default(context) };
         let configured = self.configure(is_own, context)?;
-        if self.retention.is_some_and(|it| it.references == References::Acked && it.has_limit()) {
+        if has_limit && configured.config.retention.references == References::Acked {
             let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
             // Without a group, every entry would count as acknowledged.
             if stream.groups.is_empty() && !stream.extensions().waits_for_group {

@@ -79,7 +79,12 @@ impl DeclareQueue {
 
         let (found, of_group) = context.state.keyspace.find_group(stream, group)?;
         let (present, retention) = (of_group.policy().cloned().unwrap_or_default(), found.config().retention);
-        let policy = Policy::clone(&self.options).or(present).or(Policy::clone(&self.defaults));
+        let (own, mut defaults) = (Policy::clone(&self.options).or(present), Policy::clone(&self.defaults));
+        // A dead letter would let the next entries of its key overtake it, so only the client may ask for that.
+        if own.ordering_key.is_some() {
+            defaults.max_deliveries = None;
+        }
+        let policy = own.or(defaults);
         let set =
             SetPolicy { stream: stream.clone(), group: group.clone(), policy: Some(Box::new(policy)), update: None };
         set.check()?;

@@ -1,7 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop, check_ids};
-use super::common::dead_letters::{DeadLetters, Wanted};
+use super::common::dead_letters::{self, DeadLetters, Wanted};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::stream::references::{References, Removal};
@@ -91,10 +91,10 @@ impl DeleteEntries {
         };
         if let Some(id) = self.ids.iter().find(|id| may_be_dead(**id)) {
             let problem = format!(
-                "{id} may be a dead letter, and {name:?} has too many to search; redrive or trim that stream first, or delete the \
-                 entry and its dead letter with XDEL"
+                "{id} may be a dead letter, and {name:?} has too many to search in this request; cancel with one command for all ids, \
+                 redrive or trim that stream first, or delete the entry and its dead letter with XDEL"
             );
-            return Err(Refusal::invalid("ids", problem).into());
+            return Err(Refusal::invalid(dead_letters::FIELD, problem).into());
         }
         Ok(letters)
     }

@@ -6,11 +6,13 @@ use std::ops::ControlFlow;
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use super::common::dead_letters::{DeadLetters, Wanted};
+use super::common::dead_letters::{self, DeadLetters, Wanted};
 use super::delete_entries::DeleteEntries;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
-use crate::limits::{ERASED_BYTES_MAX, ERASED_ENTRIES_MAX, HISTORY_WORK, NAME_BYTES_MAX, PIPELINE_LARGE_WORK};
+use crate::limits::{
+    ERASED_BYTES_MAX, ERASED_ENTRIES_MAX, HISTORY_WORK, NAME_BYTES_MAX, PIPELINE_LARGE_WORK, SKIPS_PER_WORK,
+};
 use crate::stream::entries::Entries;
 use crate::stream::references::References;
 use crate::types::blob::Blob;
@@ -159,11 +161,11 @@ impl EraseKey {
             DeadLetters::find(&self.stream, Wanted::Key { field, key: self.key, last_id: self.last_id }, context)?;
         if let Some(name) = letters.too_large.as_ref().filter(|_| letters.count() == 0) {
             let problem = format!(
-                "its dead-letter stream {name:?} is too large to search; give that stream the key field \"{}\" too, with XKEYFIELD or \
+                "{name:?} is too large to search; give that stream the key field \"{}\" too, with XKEYFIELD or \
                  `millstream key-field`, and repeat the erasure when it is indexed",
                 field.escape_ascii()
             );
-            return Err(Refusal::invalid("stream", problem).into());
+            return Err(Refusal::invalid(dead_letters::FIELD, problem).into());
         }
         letters.delete(context)?;
         Ok(KeyErased { erased: letters.count(), more: letters.too_large.is_some() })
@@ -174,11 +176,16 @@ impl EraseKey {
         let has_key = |fields: &Fields| self.key.is_in(fields.packed(), field);
         let stream = context.state.keyspace.find_stream(&self.stream)?;
         let mut kept = BTreeSet::new();
+        let mut examined =
+            stream.schedule.as_ref().map_or(0, |schedule| schedule.len() + schedule.named().len() as u64);
         for group in stream.groups.values().filter(|group| 0 < group.queue().index().copied_bytes) {
+            examined += group.pending().len();
             let notes = group.queue().notes().take_while(|(id, _)| **id <= self.last_id);
             kept.extend(notes.filter(|(_, note)| note.copy.as_ref().is_some_and(has_key)).map(|(id, _)| *id));
         }
         let has_schedule = stream.schedule.is_some();
+        // A pipeline must end after a long search.
+        context.budget.spend_work(examined / SKIPS_PER_WORK);
         let mut erased = kept.len() as u64;
         if !kept.is_empty() {
             let ids = kept.into_iter().collect();

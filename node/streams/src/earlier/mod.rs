@@ -58,6 +58,7 @@ const V0_7: RuleSet = RuleSet {
     complete_policy: |policy| policy,
     outdates_deliveries: false,
     is_delivery_without_fields: |_, _, _| false,
+    has_just_claimed: |_, _, _| false,
     spares_later_streams: false,
     zero_is_no_deadline: false,
     quotas_count_everything: false,

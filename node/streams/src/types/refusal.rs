@@ -403,7 +403,7 @@ fn decode_inner<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<Box<Refusal>,
     d.decode_with(context)
 }
 
-/// A duration gets its unit.
+/// Durations and sizes get their units.
 fn show_limit(field: &str, limit: u64) -> String {
     const DAY_MS: u64 = 86_400_000;
     if field.ends_with("_ms") && DAY_MS < limit && limit.is_multiple_of(DAY_MS) {
@@ -412,6 +412,10 @@ fn show_limit(field: &str, limit: u64) -> String {
         format!("{limit} ms")
     } else if field.ends_with("_s") {
         format!("{limit} s")
+    } else if field.contains("bytes") && limit.is_multiple_of(1 << 20) {
+        format!("{} MiB", limit >> 20)
+    } else if ["field", "key", "reason", "pattern", "prefix"].iter().any(|name| field.ends_with(name)) {
+        format!("{limit} bytes")
     } else {
         limit.to_string()
     }

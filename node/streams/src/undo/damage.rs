@@ -6,6 +6,7 @@ use crate::commands::{Applied, Command, Outcome, Reply};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::limits::{DATABASES, TEMPORARY_PREFIX};
 use crate::state::State;
+use crate::stream::references::References;
 use crate::timers::Timer;
 use crate::types::names::Key;
 use crate::types::value_type::ValueType;
@@ -94,6 +95,12 @@ fn endangered(operation: &Command, state: &State) -> Vec<Key> {
 
     let mut keys: Vec<Key> = match operation {
         Append(append) if append.trim.is_none() => return Vec::new(),
+        // A dead letter may be the only copy of a cancelled job.
+        DeleteEntries(delete) if delete.references == References::Delete => {
+            let of_letters = state.keyspace.stream(&delete.stream).into_iter().flat_map(|it| it.dead_letter_streams());
+            [&delete.stream].into_iter().chain(of_letters.filter(|name| **name != delete.stream)).cloned().collect()
+        }
+        DeclareQueue(declare) => vec![declare.stream.clone()],
         Append(_) | Trim(_) | DeleteEntries(_) | DeleteStream(_) | CreateGroup(_) | DeleteGroup(_)
         | SetGroupPosition(_) | DeleteConsumer(_) => operation.keys().into_iter().cloned().collect(),
         WriteValues(write) => {

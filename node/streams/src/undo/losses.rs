@@ -594,9 +594,10 @@ impl Loss {
                 ids.iter().for_each(|id| _ = missed.remove(id));
             }
             // These can deliver an entry again on purpose.
-            (_, Command::CreateGroup(_) | Command::SetGroupPosition(_) | Command::Redrive(_)) => {
-                self.since.missed.clear()
-            }
+            (
+                _,
+                Command::CreateGroup(_) | Command::DeclareQueue(_) | Command::SetGroupPosition(_) | Command::Redrive(_),
+            ) => self.since.missed.clear(),
             _ => {}
         }
     }

@@ -157,3 +157,23 @@ fn the_end_of_the_upgrade_gives_stored_settings_the_new_defaults() {
     jobs.wait(5_000);
     assert_eq!(jobs.length("s"), 10);
 }
+
+#[test]
+fn a_declaration_gives_up_no_entry_of_an_ordering_key_unless_asked() {
+    let mut jobs = Jobs::default();
+    declare(&mut jobs, "ORDERBY account");
+    assert!(!declare(&mut jobs, ""));
+    assert_eq!(jobs.info().policy.unwrap().max_deliveries, None);
+}
+
+#[test]
+fn a_claim_of_the_id_and_then_of_the_fields_is_one_delivery() {
+    let mut jobs = Jobs::new("MAXDELIVERIES 2 DEADLETTER dead");
+    jobs.add(1, "job 1");
+    jobs.read("ada", 1);
+    assert_eq!(ids(jobs.run("XAUTOCLAIM s g bob 0 0 JUSTID")), [1]);
+    jobs.wait(600);
+    assert_eq!(ids(jobs.run("XCLAIM s g bob 0 1-0")), [1]);
+    jobs.wait(600);
+    assert_eq!(ids(jobs.run("XCLAIM s g bob 0 1-0")), [0; 0]);
+}

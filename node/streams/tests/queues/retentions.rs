@@ -75,3 +75,23 @@ fn an_entry_beyond_the_maximum_age_is_refused() {
     jobs.run(&format!("XADD s {}-0 a 1", jobs.now_ms - 30_000));
     assert_eq!(jobs.state.stream_info(&names().0).unwrap().length, 1);
 }
+
+#[test]
+fn before_the_end_of_the_upgrade_a_change_without_references_deletes_no_job() {
+    let mut jobs = Jobs::following(Rules::V0_7, "LEASE 30000");
+    jobs.add(100, "job 1");
+    for max_length in [0, 10] {
+        let configure = ConfigureStream {
+            stream: names().0,
+            create_stream: false,
+            idempotency_duration_s: None,
+            idempotency_keys_max: None,
+            retention: Some(limit(max_length, None)),
+        };
+        let named = jobs.state.with_named_references(&configure.into()).unwrap();
+        assert!(!named.needs_newest_level());
+        jobs.apply(named).outcome.unwrap();
+        jobs.wait(5_000);
+    }
+    assert_eq!(jobs.length("s"), 100);
+}

@@ -436,29 +436,6 @@ impl Command {
         })
     }
 
-    /// The command as the previous version writes it, if it has a retention that names no references. The end of the upgrade makes
-    /// that retention [spare](References::Spare) what groups need.
-    pub fn with_retentions_of_previous_version(&self) -> Option<Command> {
-        let mut command = self.clone();
-        command.keep_references();
-        Some(command).filter(|command| command != self)
-    }
-
-    fn keep_references(&mut self) {
-        let retention = match self {
-            Command::Batch(Batch { operations: commands, .. })
-            | Command::Pipeline(Pipeline { requests: commands, .. }) => {
-                return commands.iter_mut().for_each(Command::keep_references);
-            }
-            Command::ConfigureStream(configure) => configure.retention.as_mut(),
-            Command::SetDefaults(set) => set.defaults.as_mut().and_then(|defaults| defaults.retention.as_mut()),
-            _ => None,
-        };
-        if let Some(retention) = retention.filter(|retention| retention.references == References::Spare) {
-            retention.references = References::Keep;
-        }
-    }
-
     /// Returns true if a large proposal with the command may be written in [parts](crate::Part).
     pub fn may_have_parts(&self) -> bool {
         let is_transaction = self.has_transaction_mode();

@@ -16,6 +16,9 @@ use crate::types::entry_id::EntryId;
 use crate::types::key_hash::KeyHash;
 use crate::types::names::StreamName;
 
+/// The field in the refusal of a command that has too many dead letters to search. It refuses a whole transaction.
+pub(in crate::commands) const FIELD: &str = "dead letters";
+
 /// A client that chooses its ids may have a clock that is ahead of the cluster's by this many milliseconds.
 const CLOCK_MARGIN_MS: u64 = 60_000;
 

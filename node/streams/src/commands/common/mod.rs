@@ -11,6 +11,7 @@
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share. [`conditions`] refuses
 //!   a transaction that was stored before.
 //! - [`dead_letters`] finds those of cancelled and erased entries.
+//! - [`unfinished_upgrade`] writes a retention as the previous version needs it.
 
 pub(super) mod applied;
 pub(crate) mod apply;
@@ -37,3 +38,4 @@ pub(crate) mod rule_set;
 mod stream_events;
 mod transaction_limits;
 pub(super) mod transaction_memory;
+mod unfinished_upgrade;

@@ -69,6 +69,7 @@ pub(crate) struct RuleSet {
     /// A move of a group with a policy makes all deliveries after the new position outdated, and their acknowledgements count as refused.
     pub(crate) outdates_deliveries: bool,
     pub(crate) is_delivery_without_fields: fn(&Group, EntryId, u64) -> bool,
+    pub(crate) has_just_claimed: fn(&Group, &Pending, u64) -> bool,
     /// In a read of the pending entries of several streams, a last delivery counts only at the start of the reply.
     pub(crate) spares_later_streams: bool,
     /// See [`DeadlineClock::zero_is_none`](crate::stream::group::policy::expiry::DeadlineClock::zero_is_none).
@@ -139,6 +140,7 @@ impl RuleSet {
         complete_policy: Policy::with_default_backoff,
         outdates_deliveries: true,
         is_delivery_without_fields: Group::is_delivery_without_fields,
+        has_just_claimed: Group::has_just_claimed,
         spares_later_streams: true,
         zero_is_no_deadline: true,
         set_policy: Group::set_policy,

@@ -3,6 +3,7 @@
 //! Clients of Redis expect that a transaction is applied completely, and many ignore the errors within the reply to EXEC. So such
 //! a limit refuses the whole transaction, and so does an append whose condition fails. The rules in [`Command::reached_limit`] are part of the format of the log.
 
+use super::dead_letters;
 use crate::commands::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use crate::commands::{Answer, Command, Outcome, Query, Reply, WriteValues};
 use crate::limits::COUNT_MAX;
@@ -39,6 +40,9 @@ impl Command {
                 | Refusal::OutOfMemory
                 | Refusal::Value(ValueError::StringTooLong | ValueError::ReplyTooLarge)),
             ) => Some(refusal.clone()),
+            Err(refusal @ Refusal::InvalidArgument { field, .. }) if field == dead_letters::FIELD => {
+                Some(refusal.clone())
+            }
             Err(_) => None,
             Ok(reply) => {
                 (is_cut || wants_more && may_continue(reply) || self.has_ended_early(reply)).then(Refusal::incomplete)
@@ -82,7 +86,8 @@ impl Command {
             Command::Append(append) => {
                 append.if_key_last_id.is_none() && append.trim.is_none_or(|trim| trim.references != References::Acked)
             }
-            Command::Ack(_) | Command::DeleteEntries(_) | Command::DeleteStream(_) => true,
+            Command::DeleteEntries(delete) => delete.references != References::Delete,
+            Command::Ack(_) | Command::DeleteStream(_) => true,
             Command::Publish(publish) => ClusterLimit::String.always_allows(publish.payload.len()),
             Command::Query(Query::Length(_)) => true,
             Command::WriteValues(write) => match &write.operation {

@@ -53,7 +53,8 @@ impl Delivery {
     ) -> impl Iterator<Item = DeliveredEntry> {
         let entries = self.ids.iter().zip(payloads).enumerate().map(|(i, (&id, entry))| {
             // An entry that has waited for its turn has no time of an earlier delivery.
-            let before = self.claimed.get(i).copied().filter(|before| 0 < before.delivery_count);
+            let has_policy = self.first_token.is_some();
+            let before = self.claimed.get(i).copied().filter(|before| 0 < before.delivery_count || !has_policy);
             let before = before.unwrap_or(Redelivery { idle_ms: 0, delivery_count: 0 });
             DeliveredEntry { id, entry, before, token: self.first_token.map(|first| first + i as u64) }
         });

@@ -125,6 +125,13 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     if pairs.is_empty() || !pairs.len().is_multiple_of(2) {
         return Err(ErrorReply::arity("xadd"));
     }
+    // As a field, it would be stored and check nothing.
+    if let [name, value, ..] = pairs
+        && name.eq_ignore_ascii_case(b"IFKEYLAST")
+        && str::from_utf8(value).is_ok_and(|id| id.parse::<EntryId>().is_ok() || id.parse::<u64>().is_ok())
+    {
+        return Err(ErrorReply::err("syntax error, IFKEYLAST must come before the id"));
+    }
     if id == NewId::Explicit(EntryId::MIN) {
         return Err(ErrorReply::err("The ID specified in XADD must be greater than 0-0"));
     }

@@ -91,7 +91,13 @@ pub(crate) fn word_for(field: &str) -> Option<&'static str> {
         "capacity.max_bytes" => "MAXBYTES",
         "capacity.max_unfinished" => "MAXUNFINISHED",
         "settlements.delay_ms" | "delay_ms" => "DELAY",
-        _ if field.starts_with("policy.filter") => "FILTER",
+        "every_ms" => "EVERY",
+        "time_zone" => "TZ",
+        "cron" => "CRON",
+        "if_key_last_id" => "IFKEYLAST",
+        "delivery_count" => "RETRYCOUNT",
+        "total_max" => "MAXCOUNT",
+        _ if field.contains("policy.filter") => "FILTER",
         _ => return None,
     })
 }

@@ -262,7 +262,7 @@ fn descriptions() {
     assert_eq!(
         machine.ask("XINFO STREAM s"),
         "{length=2 radix-tree-keys=1 radix-tree-nodes=2 last-generated-id=2-0 max-deleted-entry-id=0-0 entries-added=2 \
-         recorded-first-entry-id=1-0 idmp-duration=100 idmp-maxsize=100 pids-tracked=0 iids-tracked=0 iids-added=0 \
+         recorded-first-entry-id=1-0 idmp-duration=100 idmp-maxsize=10000 pids-tracked=0 iids-tracked=0 iids-added=0 \
          iids-duplicates=0 groups=1 first-entry=[1-0 [f v]] last-entry=[2-0 [f v]]}"
     );
     assert_eq!(
@@ -384,9 +384,11 @@ fn policies_are_set_shown_and_removed() {
         ),
         (
             "XGROUP POLICY s g MAXDELIVERIES 3",
-            "(ERR policy.max_deliveries: needs a dead-letter stream, so that no entry is lost)",
+            "(ERR MAXDELIVERIES: needs a dead-letter stream, so that no entry is lost)",
         ),
-        ("XGROUP POLICY s g DEADLETTER s", "(ERR policy.dead_letter_stream: must not be the stream of the group)"),
+        ("XGROUP POLICY s g DEADLETTER s", "(ERR DEADLETTER: must not be the stream of the group)"),
+        ("XGROUP QUEUE s g LEASE 9999999999", "(ERR LEASE exceeds the limit of 30 days)"),
+        ("XADD s * ifkeylast 0 f v", "(ERR syntax error, IFKEYLAST must come before the id)"),
         ("XGROUP POLICY s other LEASE 5", "(NOGROUP No such consumer group 'other' for key name 's')"),
         ("XINFO POLICY s g", &all),
         ("XINFO POLICY s other", "(NOGROUP No such consumer group 'other' for key name 's')"),
@@ -407,7 +409,7 @@ fn failed_entries_are_retried_moved_and_redriven() {
                   dead-letter-deliveries 2 dead-letter-reason broken]]]";
     check_replies(&[
         ("XGROUP CREATE s g 0 MKSTREAM", "OK"),
-        ("XGROUP POLICY s g LEASE 1000 DEADLETTER d", "OK"),
+        ("XGROUP POLICY s g LEASE 1000 BACKOFF 0 0 DEADLETTER d", "OK"),
         ("XADD s 1 f v", "1-0"),
         ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]]]}"),
         ("XFAIL s g c busy 1-0 2-0", "1"),

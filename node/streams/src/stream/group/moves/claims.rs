@@ -6,6 +6,7 @@
 //! A delivery is *lost* if it ends without a report from its consumer: its lease expires, its consumer is deleted, or a claim takes the
 //! entry. One crash loses all entries of a consumer. A *suspect* is therefore delivered alone, so that its next crash affects no others.
 
+use crate::limits::SAME_CLAIM_MS;
 use crate::stream::group::Group;
 use crate::stream::group::note::{CLAIMED, Failure, Note};
 use crate::stream::group::pending::Pending;
@@ -15,6 +16,14 @@ impl Group {
     /// Returns true if a claim with JUSTID is a delivery. Otherwise workers that claim in this way could crash on an entry forever.
     pub(crate) fn is_delivery_without_fields(&self, id: EntryId, consumer: u64) -> bool {
         self.policy().is_some() && self.pending.get(id).is_none_or(|pending| pending.consumer != Some(consumer))
+    }
+
+    /// Returns true if the consumer of an entry has taken it from another one a moment ago. Workers claim with JUSTID, and then once more
+    /// to get the fields. That is one delivery.
+    pub(crate) fn has_just_claimed(&self, pending: &Pending, now_ms: u64) -> bool {
+        let loss = self.queue.silent_failure(pending.id);
+        loss.is_some_and(|loss| loss.is_claim && loss.deliveries.saturating_add(1) == pending.delivery_count)
+            && pending.idle_ms(now_ms) < SAME_CLAIM_MS
     }
 
     /// Decides whether a consumer may claim an entry. `counts`: the claim is a delivery.
