@@ -190,7 +190,7 @@ pub const RATE_TOLERANCE_MS: u64 = 40;
 pub const RATE_VALUES_MAX: usize = 100_000;
 /// Bytes of the scheduled entries that one command appends early: 16 MiB.
 pub const RUN_SCHEDULED_BYTES_MAX: u64 = 16 << 20;
-/// For this many milliseconds after a claim, its consumer can claim the entry again without using up a delivery.
+/// For this many milliseconds after a claim, its consumer can claim or read the entry again without using up a delivery.
 pub const SAME_CLAIM_MS: u64 = 1_000;
 /// The cost of holding an entry back, in work units (see [`WORK_MAX`]).
 pub const HOLD_WORK: u64 = 20;

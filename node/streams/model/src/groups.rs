@@ -408,17 +408,10 @@ impl Model {
                 None => continue,
             };
             let is_own = group.find(*id).is_some_and(|it| it.consumer.as_ref() == Some(consumer));
-            let is_just_claimed = |it: &&Pending| {
-                let lost_at = it
-                    .failure
-                    .as_ref()
-                    .filter(|_| it.is_claim)
-                    .map(|[_, deliveries, _]| deliveries.parse::<u64>().unwrap());
-                lost_at.map(|count| count.saturating_add(1)) == Some(it.delivery_count)
-                    && now_ms - it.delivered_ms < limits::SAME_CLAIM_MS
-            };
-            let same_delivery =
-                group.find(*id).filter(|_| is_own && *min_idle_ms == 0 && !ids_only).filter(is_just_claimed);
+            let same_delivery = group
+                .find(*id)
+                .filter(|_| is_own && *min_idle_ms == 0 && !ids_only)
+                .filter(|it| it.is_just_claimed(now_ms));
             let counts = if *ids_only { group.policy.is_some() && !is_own } else { same_delivery.is_none() };
             let delivered_ms = same_delivery.map_or(delivered_ms, |it| it.delivered_ms);
             let is_loss = counts && (!is_own || 0 < *min_idle_ms);

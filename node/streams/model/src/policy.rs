@@ -1,6 +1,6 @@
 //! Groups with a policy, which are an extension: leases, backoff, dead letters, ordering by key, and limits in flight.
 
-use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX};
+use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX, SAME_CLAIM_MS};
 use millstream_streams::*;
 
 use crate::flow::{is_coherent, with_jitter};
@@ -152,7 +152,7 @@ impl Group {
     pub(crate) fn counts_repetition(&self, pending: &Pending) -> bool {
         let Some(policy) = &self.policy else { return true };
         let has_waited = pending.delivered_ms + self.backoff_ms(pending.delivery_count).unwrap_or(0) <= self.now_ms;
-        policy.lease_ms.is_none() && !self.is_circuit_open() && has_waited
+        policy.lease_ms.is_none() && !self.is_circuit_open() && has_waited && !pending.is_just_claimed(self.now_ms)
     }
 
     pub(crate) fn is_exhausted(&self, count: u64) -> bool {
@@ -691,4 +691,14 @@ pub(crate) fn open_letter(
         return None;
     }
     Some((value(1).parse().ok()?, Fields::from_pairs(own).ok()))
+}
+
+impl Pending {
+    /// Returns true if its consumer has taken it from another one a moment ago.
+    pub(crate) fn is_just_claimed(&self, now_ms: u64) -> bool {
+        let loss = self.failure.as_ref().filter(|_| self.is_claim);
+        let lost_at = loss.map(|[_, deliveries, _]| deliveries.parse::<u64>().unwrap());
+        lost_at.map(|count| count.saturating_add(1)) == Some(self.delivery_count)
+            && now_ms - self.delivered_ms < SAME_CLAIM_MS
+    }
 }

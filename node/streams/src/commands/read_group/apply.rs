@@ -63,7 +63,7 @@ impl Apply for ReadGroup {
                 // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
                 GroupReadFrom::PendingAfter(after) => {
                     let follows_others = rules.spares_later_streams && suspects.has_own_before(position);
-                    *delivery = reader.repeat_pending(*after, self, follows_others, &mut budget)?;
+                    *delivery = reader.repeat_pending(*after, self, follows_others, rules, &mut budget)?;
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {

@@ -3,6 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::{Delivery, ReadGroup, Reader, one_more};
+use crate::commands::common::rule_set::RuleSet;
 use crate::encoding::block::BlockError;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
@@ -18,6 +19,7 @@ impl Reader<'_> {
         after: EntryId,
         read: &ReadGroup,
         follows_others: bool,
+        rules: &RuleSet,
         budget: &mut Budget,
     ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
@@ -32,7 +34,9 @@ impl Reader<'_> {
             if delivery.ids.len() == read.count() || delivery.is_suspect {
                 break;
             }
-            let counts = group.limits().counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
+            let counts = group.limits().counts_repetition(pending, now_ms)
+                && !(rules.has_just_claimed)(group, pending, now_ms)
+                || crate::mutant!(RepetitionCounts);
             if counts && group.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count)) {
                 if !budget.examine() {
                     break;

@@ -18,8 +18,8 @@ impl Group {
         self.policy().is_some() && self.pending.get(id).is_none_or(|pending| pending.consumer != Some(consumer))
     }
 
-    /// Returns true if the consumer of an entry has taken it from another one a moment ago. Workers claim with JUSTID, and then once more
-    /// to get the fields. That is one delivery.
+    /// Returns true if the consumer of an entry has taken it from another one a moment ago. Workers claim with JUSTID, and then claim or
+    /// read it again to get the fields. That is one delivery.
     pub(crate) fn has_just_claimed(&self, pending: &Pending, now_ms: u64) -> bool {
         let loss = self.queue.silent_failure(pending.id);
         loss.is_some_and(|loss| loss.is_claim && loss.deliveries.saturating_add(1) == pending.delivery_count)
