@@ -4,9 +4,10 @@ use super::{claims, levels, read_group};
 use crate::commands::common::apply::{Apply, Context, Stop};
 use crate::commands::{
     Command, DeleteGroup, Delivered, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, ReadGroup,
-    Reply, SetGroupPosition, SetPolicy,
+    Reply, SetDefaults, SetGroupPosition, SetPolicy,
 };
 use crate::limits::MESSAGE_BYTES_MAX;
+use crate::stream::group::policy::Policy;
 use crate::stream::references::References;
 use crate::types::change::Change;
 use crate::types::refusal::Refusal;
@@ -18,10 +19,13 @@ pub(super) fn apply_of_0_7(command: &Command, context: &mut Context<'_>) -> Resu
         // Dead letters, scheduled entries and the copies of groups stayed.
         Command::DeleteEntries(delete) => Ok(delete.delete_from_stream(context)?.into()),
         Command::EraseKey(erase) => erase.erase_entries(context).map(Reply::from),
-        // The options that 0.8.0 has added were invalid.
-        Command::SetPolicy(_) | Command::SetDefaults(_) if command.needs_newest_level() => {
-            Err(Refusal::invalid("policy.backoff", "must be given, and must be at least 1").into())
+        Command::SetPolicy(SetPolicy { policy: Some(policy), .. }) if command.needs_newest_level() => {
+            Err(refusal_of_backoff(policy).into())
         }
+        Command::SetDefaults(SetDefaults { defaults: Some(defaults), .. }) => match &defaults.policy {
+            Some(policy) if policy.needs_newest_level() => Err(refusal_of_backoff(policy).into()),
+            _ => command.apply(context),
+        },
         Command::SetPolicy(set) => set_policy(set, context).map(Reply::from),
         Command::DeleteGroup(delete) => delete_group_of_0_7(delete, context).map(Reply::from),
         _ => command.apply(context),
@@ -41,13 +45,21 @@ fn read_group_of_0_7(read: &ReadGroup, context: &mut Context<'_>) -> Result<Deli
     result
 }
 
-/// Jitter needed a backoff. The reply said whether an entry could use up all its deliveries at once.
+/// A backoff without a pause was invalid, and so was jitter without a backoff.
+fn refusal_of_backoff(policy: &Policy) -> Refusal {
+    match policy.backoff {
+        Some(_) => Refusal::invalid("policy.backoff.min_ms", "must be at least 1"),
+        None => Refusal::invalid("policy.jitter_percent", "needs a backoff"),
+    }
+}
+
+/// The reply said whether an entry could use up all its deliveries at once.
 fn set_policy(command: &SetPolicy, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
     let group = context.state.keyspace.find_group(&command.stream, &command.group);
     let policy = group.ok().and_then(|(_, group)| command.resolve(group.policy()));
     let without_backoff = policy.filter(|policy| policy.backoff.is_none());
-    if without_backoff.as_ref().is_some_and(|policy| policy.jitter_percent.is_some()) {
-        return Err(Refusal::invalid("policy.jitter_percent", "needs a backoff").into());
+    if let Some(policy) = without_backoff.as_ref().filter(|policy| policy.jitter_percent.is_some()) {
+        return Err(refusal_of_backoff(policy).into());
     }
     command.apply(context)?;
     Ok(PolicySet { lacks_backoff: without_backoff.is_some_and(|policy| Some(1) < policy.max_deliveries) })
