@@ -977,15 +977,17 @@ fn the_stories_are_complete() {
         story_of_holds(),
     ]
     .concat();
-    let of_values = story_of_values();
-    let commands: BTreeSet<_> =
-        story.iter().chain(&of_users).chain(&later).chain(&of_values).map(|proposal| proposal.command.name()).collect();
+    let (of_values, of_defaults) = (story_of_values(), upgrade::story_of_defaults());
+    let proposals = [&story, &of_users, &later, &of_values, &of_defaults].into_iter().flatten();
+    let commands: BTreeSet<_> = proposals.map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());
 
     let (fixture, of_users) = (Fixture::of(&story), Fixture::of(&of_users));
     let (mut replies, mut refusals) = (BTreeSet::new(), BTreeSet::new());
-    let (later, of_values) = (Fixture::of(&later), Fixture::of(&of_values));
-    for bytes in [&fixture, &of_users, &later, &of_values].into_iter().flat_map(|fixture| &fixture.outcomes) {
+    let (later, of_values, of_defaults) = (Fixture::of(&later), Fixture::of(&of_values), Fixture::of(&of_defaults));
+    for bytes in
+        [&fixture, &of_users, &later, &of_values, &of_defaults].into_iter().flat_map(|fixture| &fixture.outcomes)
+    {
         // After the version byte: [0, [number, ..]] or [1, [number, ..]].
         let mut d = Decoder::new(&bytes[1..]);
         d.array().unwrap();

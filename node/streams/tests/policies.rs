@@ -29,7 +29,7 @@ fn a_loop_over_pending_entries_waits_for_the_lease_and_the_backoff() {
 #[test]
 fn an_entry_that_crashes_its_worker_is_the_only_dead_letter() {
     for again in ["XREADGROUP GROUP g ada COUNT 10 STREAMS s >", "XAUTOCLAIM s g ada 1000 0 COUNT 10"] {
-        let mut jobs = Jobs::new("LEASE 500 MAXDELIVERIES 2 DEADLETTER dead");
+        let mut jobs = Jobs::new("BACKOFF 0 0 LEASE 500 MAXDELIVERIES 2 DEADLETTER dead");
         jobs.add(10, "n 1");
         assert_eq!(jobs.read("ada", 10).len(), 10);
         jobs.wait(500);
@@ -96,7 +96,7 @@ fn a_trim_leaves_the_fields_of_pending_entries_to_the_group() {
 
 #[test]
 fn entries_beyond_the_limit_of_kept_fields_do_not_delay_their_key() {
-    let mut jobs = Jobs::new("DEADLETTER dead ORDERBY key");
+    let mut jobs = Jobs::new("BACKOFF 0 0 DEADLETTER dead ORDERBY key");
     let kept = (REDRIVEN_BYTES_MAX >> 20) - 1;
     let filler = "x".repeat((1 << 20) - 100);
     for key in 1..=kept + 20 {
@@ -157,7 +157,7 @@ fn an_outage_opens_the_circuit_breaker_and_causes_no_dead_letter() {
 
 #[test]
 fn one_bad_entry_does_not_keep_the_circuit_open() {
-    let mut jobs = Jobs::new("BREAKER 2 100");
+    let mut jobs = Jobs::new("BACKOFF 0 0 BREAKER 2 100");
     jobs.add(2, "n 1");
     jobs.read("ada", 2);
     jobs.run("XFAIL s g ada bad 1 2");
@@ -279,10 +279,9 @@ fn an_update_keeps_the_other_options_and_refuses_a_combination_without_meaning()
     let mut jobs = Jobs::new("LEASE 10 BACKOFF 1 2 MAXDELIVERIES 3 DEADLETTER dead FAIRBY tenant");
     let before = jobs.info().policy.unwrap();
     jobs.run("XGROUP POLICY s g UPDATE LEASE 60000 UNSET BACKOFF");
-    let expected = Policy { lease_ms: Some(60_000), backoff: None, ..before };
+    let expected = Policy { lease_ms: Some(60_000), backoff: Some(Backoff::DEFAULT), ..before };
     for (options, problem) in [
         ("UNSET DEADLETTER", "needs a dead-letter stream"),
-        ("JITTER 10", "needs a backoff"),
         ("RATE 1 1 RATEBY user", "must be the field for fairness"),
         ("PRIORITY tenant", "must not be the field whose values take turns"),
         ("UNSET FAIRBY LOOKAHEAD 5", "needs an ordering key"),

@@ -56,13 +56,18 @@ fn a_second_creation_changes_neither_the_id_nor_the_version() {
     assert_eq!((state.cluster_id(), state.feature_level(), state.rules()), (Some("mill"), 13, Rules::V0_7));
 }
 
-fn story_of_defaults() -> Vec<Proposal> {
+pub(super) fn story_of_defaults() -> Vec<Proposal> {
     let mut node = Node::following(Rules::V0_7);
     node.run("XDEFAULTS SET old RETENTION MAXLEN 5 KEEPREF POLICY LEASE 100; XGROUP CREATE old g 0 MKSTREAM");
     node.apply(FinishUpgrade { version: levels::Version::V0_8 }.into()).outcome.unwrap();
     node.run(
         "XDEFAULTS SET new RETENTION MAXLEN 5; XGROUP QUEUE new g BACKOFF 0 0; XGROUP QUEUE jobs g DELETEFINISHED",
     );
+    node.run("XKEYFIELD new n");
+    let transfer = ["XADD new IDMP shop 1 IFKEYLAST 0 * n 1", "XADD jobs * n 1"].map(|it| redis_command(0, it));
+    let transfer = Batch { operations: transfer.into(), guards: Vec::new(), mode: BatchMode::AllOrNothing };
+    node.apply(transfer.clone().into()).outcome.unwrap();
+    node.apply(transfer.into()).outcome.unwrap_err();
     node.log
 }
 

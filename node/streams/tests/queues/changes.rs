@@ -172,7 +172,7 @@ fn entries_without_a_key_are_delivered_once_after_a_rewind_and_a_rebuild() {
 
 #[test]
 fn a_redriven_entry_that_is_trimmed_after_a_move_is_retried() {
-    let mut jobs = Jobs::checked_by(Some(Default::default()), "ORDERBY key DEADLETTER dead");
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "BACKOFF 0 0 ORDERBY key DEADLETTER dead");
     jobs.add(1, "key a");
     jobs.read("ada", 1);
     jobs.run("XFAIL s g ada bug FATAL 1");

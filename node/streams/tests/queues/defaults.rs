@@ -61,7 +61,7 @@ fn a_preview_lists_what_applying_changes() {
     jobs.add(5, "n 1");
     jobs.read("ada", 1);
     (0..300).for_each(|n| drop(jobs.run(&format!("XGROUP CREATE s{n} g 0 MKSTREAM"))));
-    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 2 POLICY ORDERBY key");
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 2 KEEPREF POLICY ORDERBY key");
     let preview = changes(&mut jobs, "PREVIEW s*");
     assert_eq!((preview.len(), max_length(&jobs, "s")), (602, None));
     assert_eq!(

@@ -36,7 +36,7 @@ fn the_earlier_of_both_deadlines_applies_to_the_millisecond() {
 
 #[test]
 fn a_retry_and_a_redriven_entry_do_not_expire() {
-    let mut jobs = checked("DEADLINE until");
+    let mut jobs = checked("BACKOFF 0 0 DEADLINE until");
     jobs.add(2, &format!("until {}", jobs.now_ms + 10));
     assert_eq!(jobs.read("ada", 1), [1]);
     jobs.wait(1_000);

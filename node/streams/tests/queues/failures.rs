@@ -47,7 +47,7 @@ fn an_entry_that_matches_no_filter_gives_a_reader_nothing_to_do() {
 
 #[test]
 fn a_claim_returns_a_suspect_alone() {
-    let mut jobs = Jobs::new("LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead");
+    let mut jobs = Jobs::new("BACKOFF 0 0 LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead");
     jobs.add(4, "n 1");
     for consumer in ["ada", "gone", "ada", "ada"] {
         jobs.read(consumer, 1);
@@ -108,7 +108,7 @@ fn repetitions_make_a_dead_letter_only_of_the_entry_that_crashes() {
     ];
     for (lease, requests, names) in loops {
         for deliveries in [2, 4] {
-            let policy = format!("MAXDELIVERIES {deliveries} DEADLETTER dead {lease}");
+            let policy = format!("BACKOFF 0 0 MAXDELIVERIES {deliveries} DEADLETTER dead {lease}");
             let mut jobs = Jobs::checked_by(Some(Default::default()), policy.trim());
             jobs.add(9, "n 1");
             assert_eq!(jobs.read("worker0", 9).len(), 9);
@@ -132,7 +132,7 @@ fn repetitions_make_a_dead_letter_only_of_the_entry_that_crashes() {
 
 #[test]
 fn a_repeated_suspect_hides_no_own_entries_and_gets_no_new_ones() {
-    let mut jobs = Jobs::checked_by(Some(Default::default()), "MAXDELIVERIES 2 DEADLETTER dead");
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "BACKOFF 0 0 MAXDELIVERIES 2 DEADLETTER dead");
     jobs.add(2, "n 1");
     jobs.run("XGROUP CREATE t g 0 MKSTREAM");
     jobs.run("XADD t 7 n 1");
@@ -144,7 +144,7 @@ fn a_repeated_suspect_hides_no_own_entries_and_gets_no_new_ones() {
 
 #[test]
 fn a_deleted_entry_is_repeated_once_and_without_a_suspect() {
-    let mut jobs = Jobs::checked_by(Some(Default::default()), "MAXDELIVERIES 2 DEADLETTER dead");
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "BACKOFF 0 0 MAXDELIVERIES 2 DEADLETTER dead");
     jobs.add(3, "n 1");
     jobs.read("ada", 3);
     jobs.run("XDEL s 1");
@@ -176,7 +176,7 @@ fn noack_returns_an_entry_once_if_its_stream_is_named_twice() {
 
 #[test]
 fn noack_acknowledges_the_retry_of_a_trimmed_entry() {
-    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 100");
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "BACKOFF 0 0 LEASE 100");
     jobs.add(1, "n 1");
     jobs.read("ada", 1);
     jobs.run("XTRIM s MAXLEN 0");
@@ -224,7 +224,7 @@ fn a_worker_can_renew_all_its_entries_by_claims() {
 #[test]
 fn a_consumer_with_many_entries_is_deleted_in_steps() {
     for returns in [0, 1] {
-        let mut jobs = Jobs::new("BREAKER 2 9000");
+        let mut jobs = Jobs::new("BACKOFF 0 0 BREAKER 2 9000");
         jobs.add_each(12_000, |n| (0, n));
         (0..2).for_each(|_| drop(jobs.read("ada", 6_000)));
         assert_eq!(jobs.run("XGROUP DELCONSUMER s g ada"), ConsumerDeleted { pending: 12_000 }.into());

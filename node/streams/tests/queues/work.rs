@@ -229,8 +229,9 @@ fn only_an_explicit_id_gives_up_the_backlog_of_a_deleted_group() {
     jobs.retain(Retention { max_length: Some(5), ..WORK_QUEUE }).unwrap();
     jobs.add(5, "n 1");
     jobs.run("XGROUP DESTROY s g");
-    // The retention keeps these five anyway.
-    jobs.run("XGROUP CREATE s g $");
+    // The next appends would push these five beyond the limit.
+    assert!(jobs.refusal("XGROUP CREATE s g $").ends_with("or 5-0 to skip them"));
+    jobs.run("XGROUP CREATE s g 5-0");
     jobs.add(5, "n 1");
     jobs.run("XGROUP DESTROY s g");
     jobs.restart();
@@ -245,14 +246,16 @@ fn only_an_explicit_id_gives_up_the_backlog_of_a_deleted_group() {
 }
 
 #[test]
-fn the_first_group_of_a_stream_with_defaults_may_start_at_the_end() {
+fn the_first_group_of_a_stream_with_defaults_starts_at_the_end_only_if_no_entry_waits() {
     let mut jobs = Jobs::new("NONE");
     jobs.run("XDEFAULTS SET s RETENTION MAXLEN 0 ACKED");
     jobs.run("DEL s");
     jobs.add(1, "n 1");
-    jobs.run("XGROUP CREATE s g $");
+    assert!(jobs.refusal("XGROUP CREATE s g $").contains("wait for a group"));
+    jobs.run("DEL s");
+    jobs.run("XGROUP CREATE s g $ MKSTREAM");
     jobs.add(1, "n 1");
-    assert_eq!(jobs.read("ada", 9), [2]);
+    assert_eq!(jobs.read("ada", 9).len(), 1);
 }
 
 #[test]

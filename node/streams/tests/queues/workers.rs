@@ -12,7 +12,7 @@ fn with_model(policy: &str) -> Jobs {
 #[test]
 fn entries_are_delivered_alone_after_a_second_loss_or_before_their_last_delivery() {
     for (deliveries, sizes) in [(2, &[10, 1][..]), (3, &[10, 10, 1]), (9, &[10, 10, 1])] {
-        let mut jobs = with_model(&format!("LEASE 100 MAXDELIVERIES {deliveries} DEADLETTER dead"));
+        let mut jobs = with_model(&format!("BACKOFF 0 0 LEASE 100 MAXDELIVERIES {deliveries} DEADLETTER dead"));
         jobs.add(10, "n 1");
         let mut read = Vec::new();
         // The first entry crashes each worker.
@@ -32,7 +32,7 @@ fn entries_are_delivered_alone_after_a_second_loss_or_before_their_last_delivery
 
 #[test]
 fn a_release_neither_makes_nor_clears_a_suspect() {
-    let mut jobs = with_model("LEASE 100");
+    let mut jobs = with_model("BACKOFF 0 0 LEASE 100");
     jobs.add(2, "n 1");
     for expected in [&[1, 2][..], &[1, 2], &[1]] {
         for _ in 0..3 {
