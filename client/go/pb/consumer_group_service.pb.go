@@ -1826,11 +1826,11 @@ type ClaimRequest struct {
 	//	*ClaimRequest_IdleMs
 	//	*ClaimRequest_UnixMs
 	DeliveryTime isClaimRequest_DeliveryTime `protobuf_oneof:"delivery_time"`
-	// The new delivery count, at most 2^63-1 (RETRYCOUNT). Absent: increased by one, or unchanged with ids_only.
+	// The new delivery count, at most 2^63-1 (RETRYCOUNT). Absent: increased by one, but see ids_only.
 	DeliveryCount *uint64 `protobuf:"varint,8,opt,name=delivery_count,json=deliveryCount,proto3,oneof" json:"delivery_count,omitempty"`
 	// Also claim entries that are not pending, if they are in the stream (FORCE).
 	Force bool `protobuf:"varint,9,opt,name=force,proto3" json:"force,omitempty"`
-	// Return the ids without fields, and leave the delivery count unchanged (JUSTID).
+	// Return the ids without fields (JUSTID). The delivery count stays, unless the group has a policy and the consumer changes.
 	IdsOnly bool `protobuf:"varint,10,opt,name=ids_only,json=idsOnly,proto3" json:"ids_only,omitempty"`
 	// Move the group's position forward to this id if it is smaller (LASTID).
 	LastId *EntryId `protobuf:"bytes,11,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
@@ -2073,7 +2073,7 @@ type AutoClaimRequest struct {
 	Start *IdBound `protobuf:"bytes,5,opt,name=start,proto3" json:"start,omitempty"`
 	// Maximum number of entries to claim: 1 to 10,000; 0 means 100.
 	Count uint32 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
-	// Return the ids without fields, and leave the delivery count unchanged (JUSTID).
+	// Return the ids without fields (JUSTID). The delivery count stays, unless the group has a policy and the consumer changes.
 	IdsOnly bool `protobuf:"varint,7,opt,name=ids_only,json=idsOnly,proto3" json:"ids_only,omitempty"`
 	// Makes the call safe to retry. Absent: a repeated call is applied again.
 	Request       *RequestIdentity `protobuf:"bytes,8,opt,name=request,proto3" json:"request,omitempty"`

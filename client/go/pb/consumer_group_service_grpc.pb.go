@@ -45,8 +45,8 @@ type ConsumerGroupServiceClient interface {
 	// Creates a group (XGROUP CREATE).
 	// Errors: GROUP_EXISTS, STREAM_NOT_FOUND (only without create_stream).
 	CreateGroup(ctx context.Context, in *CreateGroupRequest, opts ...grpc.CallOption) (*CreateGroupResponse, error)
-	// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
-	// that those with an ordering key after the position are delivered again in their order.
+	// Sets the position from which a group reads new entries (XGROUP SETID). Without a policy, pending entries are
+	// unchanged. With one, those after the position are delivered again, and the results of their earlier deliveries are refused.
 	// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
 	SetGroupPosition(ctx context.Context, in *SetGroupPositionRequest, opts ...grpc.CallOption) (*SetGroupPositionResponse, error)
 	// Deletes a group with its consumers and pending entries (XGROUP DESTROY).
@@ -260,8 +260,8 @@ type ConsumerGroupServiceServer interface {
 	// Creates a group (XGROUP CREATE).
 	// Errors: GROUP_EXISTS, STREAM_NOT_FOUND (only without create_stream).
 	CreateGroup(context.Context, *CreateGroupRequest) (*CreateGroupResponse, error)
-	// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
-	// that those with an ordering key after the position are delivered again in their order.
+	// Sets the position from which a group reads new entries (XGROUP SETID). Without a policy, pending entries are
+	// unchanged. With one, those after the position are delivered again, and the results of their earlier deliveries are refused.
 	// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
 	SetGroupPosition(context.Context, *SetGroupPositionRequest) (*SetGroupPositionResponse, error)
 	// Deletes a group with its consumers and pending entries (XGROUP DESTROY).

@@ -771,7 +771,8 @@ type DeclareQueueRequest struct {
 	// The group's name, 0 to 1,024 bytes.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// The options to set. The others keep their values. If the group's policy lacks one of the following, it gets a lease of 30 s, a
-	// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream.
+	// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream. With an ordering
+	// key, the deliveries have no limit, because the later entries of a key must not overtake a failed one.
 	Policy *Policy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Replaces the stream's retention with one that deletes an entry when all groups have finished it. False: the retention stays.
 	DeleteFinished bool `protobuf:"varint,4,opt,name=delete_finished,json=deleteFinished,proto3" json:"delete_finished,omitempty"`

@@ -46,8 +46,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type DeliveryServiceClient interface {
 	// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
-	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
-	// stream and for the dead-letter stream.
+	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permissions `xgroup|queue`,
+	// `xgroup|create` and `xgroup|policy`, with delete_finished also `xcfgset`, and permission to write to the dead-letter stream.
 	DeclareQueue(ctx context.Context, in *DeclareQueueRequest, opts ...grpc.CallOption) (*DeclareQueueResponse, error)
 	// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
 	// dead-letter stream.
@@ -331,8 +331,8 @@ func (x *deliveryServiceConsumeClient) Recv() (*ConsumeResponse, error) {
 // for forward compatibility
 type DeliveryServiceServer interface {
 	// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
-	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
-	// stream and for the dead-letter stream.
+	// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permissions `xgroup|queue`,
+	// `xgroup|create` and `xgroup|policy`, with delete_finished also `xcfgset`, and permission to write to the dead-letter stream.
 	DeclareQueue(context.Context, *DeclareQueueRequest) (*DeclareQueueResponse, error)
 	// Replaces, changes or removes the policy of a group (XGROUP POLICY). The user needs permission to write to the
 	// dead-letter stream.

@@ -60,11 +60,12 @@ type StreamServiceClient interface {
 	// Returns the entries after given ids from several streams; can wait for the first one (XREAD). A missing stream is
 	// treated as empty.
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
-	// Deletes entries by id (XDEL, XDELEX). A missing stream is treated as empty.
+	// Deletes entries by id (XDEL, XDELEX), and their dead letters, so that no redrive brings them back. A missing
+	// stream is treated as empty.
 	DeleteEntries(ctx context.Context, in *DeleteEntriesRequest, opts ...grpc.CallOption) (*DeleteEntriesResponse, error)
-	// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
-	// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
-	// them from the files.
+	// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). It also
+	// deletes the dead letters and the scheduled entries with that value. Repeat the call while `more` is set. A missing
+	// stream is treated as empty. ClusterService.FinalizeDeletions then removes them from the files.
 	// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
 	EraseKey(ctx context.Context, in *EraseKeyRequest, opts ...grpc.CallOption) (*EraseKeyResponse, error)
 	// Deletes the oldest entries (XTRIM). A missing stream is treated as empty.
@@ -321,11 +322,12 @@ type StreamServiceServer interface {
 	// Returns the entries after given ids from several streams; can wait for the first one (XREAD). A missing stream is
 	// treated as empty.
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
-	// Deletes entries by id (XDEL, XDELEX). A missing stream is treated as empty.
+	// Deletes entries by id (XDEL, XDELEX), and their dead letters, so that no redrive brings them back. A missing
+	// stream is treated as empty.
 	DeleteEntries(context.Context, *DeleteEntriesRequest) (*DeleteEntriesResponse, error)
-	// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
-	// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
-	// them from the files.
+	// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). It also
+	// deletes the dead letters and the scheduled entries with that value. Repeat the call while `more` is set. A missing
+	// stream is treated as empty. ClusterService.FinalizeDeletions then removes them from the files.
 	// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
 	EraseKey(context.Context, *EraseKeyRequest) (*EraseKeyResponse, error)
 	// Deletes the oldest entries (XTRIM). A missing stream is treated as empty.

@@ -1928,7 +1928,8 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "Read"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes entries by id (XDEL, XDELEX). A missing stream is treated as empty.
+        /// Deletes entries by id (XDEL, XDELEX), and their dead letters, so that no redrive brings them back. A missing
+        /// stream is treated as empty.
         pub async fn delete_entries(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteEntriesRequest>,
@@ -1953,9 +1954,9 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "DeleteEntries"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
-        /// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
-        /// them from the files.
+        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). It also
+        /// deletes the dead letters and the scheduled entries with that value. Repeat the call while `more` is set. A missing
+        /// stream is treated as empty. ClusterService.FinalizeDeletions then removes them from the files.
         /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
         pub async fn erase_key(
             &mut self,
@@ -2360,7 +2361,8 @@ pub mod stream_service_server {
             &self,
             request: tonic::Request<super::ReadRequest>,
         ) -> std::result::Result<tonic::Response<super::ReadResponse>, tonic::Status>;
-        /// Deletes entries by id (XDEL, XDELEX). A missing stream is treated as empty.
+        /// Deletes entries by id (XDEL, XDELEX), and their dead letters, so that no redrive brings them back. A missing
+        /// stream is treated as empty.
         async fn delete_entries(
             &self,
             request: tonic::Request<super::DeleteEntriesRequest>,
@@ -2368,9 +2370,9 @@ pub mod stream_service_server {
             tonic::Response<super::DeleteEntriesResponse>,
             tonic::Status,
         >;
-        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
-        /// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
-        /// them from the files.
+        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). It also
+        /// deletes the dead letters and the scheduled entries with that value. Repeat the call while `more` is set. A missing
+        /// stream is treated as empty. ClusterService.FinalizeDeletions then removes them from the files.
         /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
         async fn erase_key(
             &self,
@@ -3876,13 +3878,13 @@ pub struct ClaimRequest {
     /// 0 to 10,000 ids.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
-    /// The new delivery count, at most 2^63-1 (RETRYCOUNT). Absent: increased by one, or unchanged with ids_only.
+    /// The new delivery count, at most 2^63-1 (RETRYCOUNT). Absent: increased by one, but see ids_only.
     #[prost(uint64, optional, tag = "8")]
     pub delivery_count: ::core::option::Option<u64>,
     /// Also claim entries that are not pending, if they are in the stream (FORCE).
     #[prost(bool, tag = "9")]
     pub force: bool,
-    /// Return the ids without fields, and leave the delivery count unchanged (JUSTID).
+    /// Return the ids without fields (JUSTID). The delivery count stays, unless the group has a policy and the consumer changes.
     #[prost(bool, tag = "10")]
     pub ids_only: bool,
     /// Move the group's position forward to this id if it is smaller (LASTID).
@@ -3947,7 +3949,7 @@ pub struct AutoClaimRequest {
     /// Maximum number of entries to claim: 1 to 10,000; 0 means 100.
     #[prost(uint32, tag = "6")]
     pub count: u32,
-    /// Return the ids without fields, and leave the delivery count unchanged (JUSTID).
+    /// Return the ids without fields (JUSTID). The delivery count stays, unless the group has a policy and the consumer changes.
     #[prost(bool, tag = "7")]
     pub ids_only: bool,
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
@@ -4342,8 +4344,8 @@ pub mod consumer_group_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
-        /// that those with an ordering key after the position are delivered again in their order.
+        /// Sets the position from which a group reads new entries (XGROUP SETID). Without a policy, pending entries are
+        /// unchanged. With one, those after the position are delivered again, and the results of their earlier deliveries are refused.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         pub async fn set_group_position(
             &mut self,
@@ -4763,8 +4765,8 @@ pub mod consumer_group_service_server {
             tonic::Response<super::CreateGroupResponse>,
             tonic::Status,
         >;
-        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
-        /// that those with an ordering key after the position are delivered again in their order.
+        /// Sets the position from which a group reads new entries (XGROUP SETID). Without a policy, pending entries are
+        /// unchanged. With one, those after the position are delivered again, and the results of their earlier deliveries are refused.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         async fn set_group_position(
             &self,
@@ -5856,7 +5858,8 @@ pub struct DeclareQueueRequest {
     #[prost(string, tag = "2")]
     pub group: ::prost::alloc::string::String,
     /// The options to set. The others keep their values. If the group's policy lacks one of the following, it gets a lease of 30 s, a
-    /// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream.
+    /// backoff of 1 s to 1 min, at most 20 deliveries, and the stream's name with ":dead" as its dead-letter stream. With an ordering
+    /// key, the deliveries have no limit, because the later entries of a key must not overtake a failed one.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<Policy>,
     /// Replaces the stream's retention with one that deletes an entry when all groups have finished it. False: the retention stays.
@@ -6955,8 +6958,8 @@ pub mod delivery_service_client {
             self
         }
         /// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
-        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
-        /// stream and for the dead-letter stream.
+        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permissions `xgroup|queue`,
+        /// `xgroup|create` and `xgroup|policy`, with delete_finished also `xcfgset`, and permission to write to the dead-letter stream.
         pub async fn declare_queue(
             &mut self,
             request: impl tonic::IntoRequest<super::DeclareQueueRequest>,
@@ -7475,8 +7478,8 @@ pub mod delivery_service_server {
     #[async_trait]
     pub trait DeliveryService: std::marker::Send + std::marker::Sync + 'static {
         /// Makes a stream and a group a queue of jobs (XGROUP QUEUE). It creates a missing stream, and a missing group that begins with the
-        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permission `xgroup|queue` for the
-        /// stream and for the dead-letter stream.
+        /// first entry, and completes the group's policy. Repeating it changes nothing. The user needs the permissions `xgroup|queue`,
+        /// `xgroup|create` and `xgroup|policy`, with delete_finished also `xcfgset`, and permission to write to the dead-letter stream.
         async fn declare_queue(
             &self,
             request: tonic::Request<super::DeclareQueueRequest>,
