@@ -7,6 +7,7 @@ import {
 } from './convert.js';
 import { OutcomeUnknownError } from './errors.js';
 import type * as pb from './gen/millstream/v1/batch_service_pb.js';
+import { withNulls } from './json.js';
 import type { AppendOptions, Due, EntryId, Fields, ScheduleOptions, Threshold, Value } from './types.js';
 
 /** @internal */
@@ -82,7 +83,7 @@ export class Batch {
 
   /** Sets up to 10,000 fields of a hash, and keeps the others. Its result is the number of new fields. */
   setHashFields(key: string, fields: Fields): this {
-    return this.#add({ operation: { case: 'setHashFields', value: { ...toKey(key), fields: toFields(fields) } } });
+    return this.#add({ operation: { case: 'setHashFields', value: { ...toKey(key), fields: withNulls(toFields(fields)) } } });
   }
 
   /** Its result is the number of deleted fields. */

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { isDate } from 'node:util/types';
-import { fromBytes } from './convert.js';
+import { fromBytes, toFields } from './convert.js';
 import { invalid } from './errors.js';
 import type * as pb from './gen/millstream/v1/common_pb.js';
 import { mistypedProperties } from './schemas.js';
@@ -33,6 +33,16 @@ export function jsonFields<T extends object>(value: T): Record<string, string> {
     .map(([name, content]) => [name, typeof content === 'string' ? content : JSON.stringify(content)]);
   if (names.length > 0 || fields.length === 0) fields.push([JSON_FIELDS, JSON.stringify(names)]);
   return Object.fromEntries(fields) as Record<string, string>;
+}
+
+/** @internal A hash keeps the fields that a write leaves out, so there a property that is null must replace the earlier value. */
+export function withNulls(fields: pb.Field[]): pb.Field[] {
+  const values = new Map(fields.map(({ name, value }) => [fromBytes(name), value]));
+  const listed = values.get(JSON_FIELDS);
+  const names: unknown = listed && isValue(fromBytes(listed)) ? JSON.parse(fromBytes(listed)) : [];
+  if (!Array.isArray(names)) return fields;
+  const nulls = names.filter((name): name is string => typeof name === 'string' && !values.has(name));
+  return [...fields, ...nulls.flatMap((name) => toFields([[name, 'null']]))];
 }
 
 /** JSON.stringify would silently store null or another object for these. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
-import { DecodeError, Delivery, InvalidArgumentError, jsonFields } from 'millstream-client';
+import { Batch, DecodeError, Delivery, InvalidArgumentError, jsonFields } from 'millstream-client';
 
 // Only the example depends on zod.
 const { z } = createRequire(new URL('../orders-express/', import.meta.url))('zod');
@@ -30,6 +30,12 @@ test('null has no field, and undefined is absent', () => {
   assert.deepEqual(Delivery.of(fields).decode(), { deadline: null, name: 'null' });
   // The form of 0.7.0.
   assert.equal(decode('null'), null);
+});
+
+test('in a hash, null replaces the earlier value', () => {
+  const write = (fields) => String(new Batch().setHashFields('view', fields));
+  assert.equal(write(jsonFields({ coupon: null })), write({ 'json-fields': '["coupon"]', coupon: 'null' }));
+  assert.match(write(jsonFields({ coupon: null })), /'null'/);
 });
 
 test('generated objects return unchanged', () => {
