@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use millstream_client::{
     Append, Batch, Capacity, Client, ClientOptions, ConfigureStream, Consumer, Defaults, Delivery, Entry, EntryId,
-    ErrorReason, Failure, GroupPosition, Operation, Policy, Range, RecurringSchedule, Redrive, Retention, Schedule,
-    Tail,
+    ErrorReason, Failure, GroupPosition, Operation, Policy, Queue, Range, RecurringSchedule, Redrive, Retention,
+    Schedule, Tail,
 };
 use opentelemetry::context::FutureExt as _;
 use opentelemetry::trace::{Status, TraceContextExt, Tracer};
@@ -63,6 +63,12 @@ pub(crate) async fn run(ability: &str, stream: &str) -> Outcome {
         "expiry" => {
             let policy = Policy::new().max_wait(HOUR).dead_letter_stream(format!("{stream}:dead"));
             client.set_policy(stream, "g", policy).await?;
+        }
+        "queue" => {
+            let mut policy = Policy::default();
+            policy.max_deliveries = Some(7);
+            let queue = Queue::new(stream, "g").policy(policy).delete_finished();
+            println!("{}\n{}", client.declare_queue(queue.clone()).await?, client.declare_queue(queue).await?);
         }
         "cancel" => println!("{}", client.cancel(stream, [EntryId::new(1, 0)]).await?),
         "settings" => settings(client, stream).await?,

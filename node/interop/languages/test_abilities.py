@@ -98,6 +98,18 @@ class Abilities(ClusterCase):
                 self.assertEqual(set(names) - set(re.findall(r"\w+", source.read_text())), set(), source.name)
 
     @for_each_library
+    def test_queue(self, stream):
+        """declaring a queue"""
+        self.redis.xadd(stream, {"n": 1}, id="1-0")
+        self.assertEqual(self.output(stream), ["true", "false"])
+        words = self.command("XINFO", "POLICY", stream, "g")
+        policy = dict(zip(words[::2], words[1::2], strict=True))
+        self.assertEqual([policy["max-deliveries"], policy["dead-letter-stream"]], [7, f"{stream}:dead"])
+        self.assertEqual(self.redis.xreadgroup("g", "c", {stream: ">"}), [[stream, [("1-0", {"n": "1"})]]])
+        self.redis.xack(stream, "g", "1-0")
+        wait_for("the deletion of the finished entry", lambda: self.redis.xlen(stream) == 0)
+
+    @for_each_library
     def test_batch(self, stream):
         """an atomic batch with conditions"""
         self.assertEqual(self.output(stream), ["2", "conflict"])

@@ -109,7 +109,7 @@ class Service:
         self.assertEqual(items(1), ["7: <b>tea</b>\n\n"])
         server.kill()
         server.wait()
-        missed = {"order": "8", "request": "b", "article": "oats", "cents": 1, "position": 0}
+        missed = {"order": "8", "request": "b", "article": "oats", "cents": 1}
         self.client.append("shop:events", json_fields(missed))
         self.serve()
         self.add(9, "c", article="Müsli")

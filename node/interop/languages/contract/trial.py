@@ -163,6 +163,8 @@ class Trial:
 
     def create_group(self, lease, deliveries=3, options=()):
         self.redis.xgroup_create(self.stream, "billing", "0", mkstream=True)
+        if "BACKOFF" not in options:
+            options = ("BACKOFF", 0, 0, *options)
         self.set_policy("LEASE", lease * 1000, "MAXDELIVERIES", deliveries, "DEADLETTER", f"{self.stream}:dead", *options)
 
     def set_policy(self, *words):

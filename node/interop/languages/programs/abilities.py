@@ -106,6 +106,11 @@ def expiry():
     client.set_policy(stream, "g", Policy(max_wait=HOUR, dead_letter_stream=f"{stream}:dead"))
 
 
+def queue():
+    for _ in range(2):
+        say(client.declare_queue(stream, "g", max_deliveries=7, delete_finished=True))
+
+
 def cancel():
     say(client.cancel(stream, ["1-0"]))
 

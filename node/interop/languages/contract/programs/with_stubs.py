@@ -169,7 +169,7 @@ def policy(stream):
     options = {"max_deliveries": 5, "dead_letter_stream": f"{stream}:dead"}
     request = SetPolicyRequest(stream=stream, group="billing", policy=options)
     with connect() as channel:
-        print(*DeliveryServiceStub(channel).SetPolicy(request).warnings, file=sys.stderr)
+        DeliveryServiceStub(channel).SetPolicy(request)
 
 
 role, stream_name, *numbers = sys.argv[1:]

@@ -64,6 +64,11 @@ const abilities = {
     await client.schedule(stream, { n: 2 }, { delayMs: 2 * HOUR_MS }, { name: 'index', keepDue: true });
   },
   expiry: () => client.setPolicy(stream, 'g', { maxWaitMs: HOUR_MS, deadLetterStream: `${stream}:dead` }),
+  async queue() {
+    const declare = () => client.declareQueue(stream, 'g', { maxDeliveries: 7, deleteFinished: true });
+    say(await declare());
+    say(await declare());
+  },
   cancel: async () => say(await client.cancel(stream, ['1-0'])),
   async settings() {
     const retention = { maxLength: 5 };

@@ -68,6 +68,10 @@ func runAbility(ctx context.Context, ability, stream string) {
 		must(client.Schedule(ctx, stream, millstream.Map{"n": "2"}, millstream.After(2*time.Hour), name, millstream.KeepDue()))
 	case "expiry":
 		check(client.SetPolicy(ctx, stream, "g", millstream.Policy{MaxWait: time.Hour, DeadLetterStream: stream + ":dead"}))
+	case "queue":
+		for range 2 {
+			fmt.Println(must(client.DeclareQueue(ctx, stream, "g", millstream.Policy{MaxDeliveries: 7}, millstream.DeleteFinished())))
+		}
 	case "cancel":
 		fmt.Println(must(client.Cancel(ctx, stream, first)))
 	case "settings":
