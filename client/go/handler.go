@@ -79,8 +79,11 @@ func toFailure(err error) (settlement *pb.Settlement, isDeliberate bool) {
 	case errors.As(err, &retry):
 		delay := toMs(min(retry.Delay, retryDelayMax))
 		settlement.DelayMs = &delay
-	case errors.As(err, &rejection) || errors.Is(err, ErrDecode):
+	case errors.As(err, &rejection):
 		settlement.Action = pb.SettleAction_SETTLE_ACTION_REJECT
+	case errors.Is(err, ErrDecode):
+		settlement.Action = pb.SettleAction_SETTLE_ACTION_REJECT
+		return settlement, false
 	default:
 		return settlement, false
 	}

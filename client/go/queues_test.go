@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -120,6 +121,26 @@ func TestABatchThatWasStoredBeforeAcknowledgesItsEntry(t *testing.T) {
 	dead := all(client.DeadLetters(ctx, stream+":dead", millstream.RangeOptions{}))
 	if length := must(client.Info(ctx, copies)).Length; length != 1 || len(pending)+len(dead) > 0 {
 		t.Errorf("%d copies, pending: %v, dead: %v", length, pending, dead)
+	}
+}
+
+func TestAnEntryThatCannotBeDecodedIsLoggedAndRejected(t *testing.T) {
+	ctx, client, stream := connect(t)
+	must(client.DeclareQueue(ctx, stream, "g", millstream.Policy{MaxDeliveries: 2}))
+	must(client.Append(ctx, stream, millstream.Map{"n": "text"}))
+	var log strings.Builder
+	options := millstream.OptionsFromEnv()
+	options.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	logging := must(millstream.New(options))
+	defer logging.Close()
+	working, stop := context.WithCancel(ctx)
+	handler := func(_ context.Context, job millstream.Delivery) (*millstream.Batch, error) {
+		stop()
+		return nil, job.Decode(&struct{ N int }{})
+	}
+	check(logging.Consume(working, stream, "g", handler, millstream.ConsumeOptions{}))
+	if reason := firstReason(ctx, client, stream); !strings.Contains(reason, "cannot decode") || !strings.Contains(log.String(), "cannot decode") {
+		t.Errorf("the reason: %s; the log: %s", reason, &log)
 	}
 }
 

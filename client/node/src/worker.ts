@@ -327,8 +327,8 @@ export class Worker {
     if (!this.#subscription.holds(entry)) return;
     const outcome: Outcome = { action: SettleAction.FAIL, reason: reasonOf(error) };
     if (error instanceof Reject || error instanceof DecodeError) outcome.action = SettleAction.REJECT;
-    else if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
-    else void this.#report(error, delivery);
+    if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
+    else if (!(error instanceof Reject)) void this.#report(error, delivery);
     this.#subscription.settle(entry, outcome);
   }
 

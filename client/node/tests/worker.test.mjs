@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { format } from 'node:util';
-import { Batch, ClosedError, Reject, Retry } from 'millstream-client';
+import { Batch, ClosedError, DecodeError, Reject, Retry } from 'millstream-client';
 import { all, gate, proxy, scenario, until, upTo } from './support.mjs';
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
@@ -26,6 +26,14 @@ scenario('failures become dead letters, which redrive returns', async ({ client,
   assert.deepEqual(await client.redrive(stream, 'g', dead), { redriven: 6, skipped: 0 });
   await finished();
   assert.deepEqual(await all(client.range(dead)), []);
+});
+
+scenario('an entry that cannot be decoded is reported and rejected', async ({ client, stream, dead, policy, consume, finished }) => {
+  await policy({ maxDeliveries: 2, deadLetterStream: dead });
+  await client.append(stream, { n: '{', 'json-fields': '["n"]' });
+  const worker = consume((delivery) => delivery.decode());
+  await finished();
+  assert.deepEqual(worker.errors.map((error) => error.constructor), [DecodeError]);
 });
 
 scenario('Retry delays entries, which stay pending', async ({ client, stream, policy, fill, consume, counters }) => {
