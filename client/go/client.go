@@ -24,6 +24,9 @@ type Client struct {
 	logger    *slog.Logger
 	tracer    Tracer
 	producers busyProducers
+	// It ends when Close begins.
+	closing      context.Context
+	beginClosing context.CancelFunc
 }
 
 // New checks the options, and returns a client that connects with its first call. The error is an [ErrInvalidArgument].
@@ -36,14 +39,17 @@ func New(options Options) (*Client, error) {
 		return nil, invalid("Timeout", "must not be negative")
 	}
 	logger := cmp.Or(options.Logger, slog.Default())
-	return &Client{transport: transport, calls: newCalls(transport, options.Timeout), logger: logger, tracer: options.Tracer}, nil
+	client := &Client{transport: transport, calls: newCalls(transport, options.Timeout), logger: logger, tracer: options.Tracer}
+	client.closing, client.beginClosing = context.WithCancel(context.Background())
+	return client, nil
 }
 
 // Close stores what the client's producers have queued, and waits for that up to their [ProducerOptions.Timeout]. It then closes the
-// session and the connections, and ends all calls. Stop workers first.
+// session and the connections, and ends all calls. Workers take no further entries, but Close does not wait for their handlers.
 //
 // It fails if an entry was not stored, unless a flush has reported that. It also logs the error, because a deferred call drops it.
 func (c *Client) Close() error {
+	c.beginClosing()
 	err := c.producers.close()
 	if err != nil {
 		c.logger.Error("millstream: the client has closed without storing all entries", "error", err)

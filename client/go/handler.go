@@ -67,6 +67,13 @@ func RetryAfter(delay time.Duration, err error) error {
 	return &RetryError{delay, err}
 }
 
+// isClosed tells whether the error of a handler is an [ErrClosed].
+func isClosed(err error) bool {
+	// Unwrap of a nil pointer can panic.
+	defer func() { _ = recover() }()
+	return errors.Is(err, ErrClosed)
+}
+
 // toFailure returns the settlement for the error of a handler, and whether the handler has chosen it.
 func toFailure(err error) (settlement *pb.Settlement, isDeliberate bool) {
 	// Unlike a call of Error, this survives a nil pointer.

@@ -1,6 +1,7 @@
 package millstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,6 +144,13 @@ func (w *worker) end(job *job, err error) {
 }
 
 func (w *worker) fail(job *job, err error) {
+	if w.client.closing.Err() != nil && isClosed(err) {
+		// This is not the fault of the entry, and a release uses up no delivery.
+		w.fatal = cmp.Or(w.fatal, err)
+		w.stop()
+		w.release(job)
+		return
+	}
 	settlement, isDeliberate := toFailure(err)
 	// A loss was reported, and is the likely cause of the error.
 	if !isDeliberate && w.held[job.Token] != nil {

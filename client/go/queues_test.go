@@ -144,6 +144,33 @@ func TestAnEntryThatCannotBeDecodedIsLoggedAndRejected(t *testing.T) {
 	}
 }
 
+func TestAClosingClientStopsItsWorkersAndUsesUpNoDelivery(t *testing.T) {
+	ctx, client, stream := connect(t)
+	full, entry := stream+":full", millstream.Map{"n": "1"}
+	must(client.Commit(ctx, millstream.NewBatch().Append(full, entry).Append(stream, entry).Append(stream, entry)))
+	check(client.SetCapacity(ctx, full, millstream.Capacity{MaxLength: 1}))
+	closing := must(millstream.New(millstream.OptionsFromEnv()))
+	producer := closing.NewProducer(full, millstream.ProducerOptions{})
+	must(producer.Send(ctx, entry))
+	closed, calls := make(chan error, 1), 0
+	handler := func(ctx context.Context, _ millstream.Delivery) (*millstream.Batch, error) {
+		if calls++; calls == 1 {
+			go func() { closed <- closing.Close() }()
+		}
+		for ; ; time.Sleep(time.Millisecond) {
+			if _, err := producer.Send(ctx, entry); err != nil {
+				return nil, fmt.Errorf("forwarding: %w", err)
+			}
+		}
+	}
+	err := closing.Consume(ctx, stream, "g", handler, millstream.ConsumeOptions{})
+	if info := must(client.GetPolicy(ctx, stream, "g")); !errors.Is(err, millstream.ErrClosed) || calls != 1 || info.Failed+info.InFlight > 0 {
+		t.Errorf("%v after %d calls: %+v", err, calls, info)
+	}
+	check(client.SetCapacity(ctx, full, millstream.Capacity{MaxLength: 1 << 20}))
+	check(<-closed)
+}
+
 func TestHandlerTimeoutIsTheDeadlineOfTheContext(t *testing.T) {
 	ctx, client, stream := connect(t)
 	must(client.Append(ctx, stream, millstream.Map{"n": "1"}))

@@ -130,6 +130,7 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		window:      start.MaxEntries,
 	}
 	defer context.AfterFunc(ctx, func() { w.update(w.stop) })()
+	defer context.AfterFunc(c.closing, func() { w.update(w.stopForClose) })()
 	return w.run()
 }
 
@@ -206,6 +207,14 @@ func (w *worker) stop() {
 		w.isStopping = true
 		w.sendDrain()
 		w.releaseWaiting()
+	}
+}
+
+// stopForClose stops a worker whose client has begun to close, because its handlers can no longer use producers.
+func (w *worker) stopForClose() {
+	if !w.isStopping {
+		w.fatal = errClientClosed
+		w.stop()
 	}
 }
 

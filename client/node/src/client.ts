@@ -41,6 +41,7 @@ import { Worker } from './worker.js';
 export class Client {
   readonly #calls: Calls;
   readonly #producers: Producers = { busy: new Set(), areClosed: false };
+  readonly #closing = new AbortController();
 
   /** Without an argument, it uses `optionsFromEnv`. Throws InvalidArgumentError. */
   constructor(options: ClientOptions = optionsFromEnv()) {
@@ -49,11 +50,12 @@ export class Client {
   }
 
   /**
-   * Stores the entries that producers have queued, and then ends all calls and workers, and closes the connections. Fails with the error
-   * of such an entry, or with OutcomeUnknownError after the `timeoutMs` of its producer. The client is closed in either case.
+   * Stops the workers, stores the entries that producers have queued, and then ends all calls and closes the connections. Fails with the
+   * error of such an entry, or with OutcomeUnknownError after the `timeoutMs` of its producer. The client is closed in either case.
    */
   async close(): Promise<void> {
     this.#producers.areClosed = true;
+    this.#closing.abort();
     const errors = await Promise.all([...this.#producers.busy].map((producer) => producer.finish()));
     await this.#calls.close();
     this.#calls.transport.close();
@@ -238,7 +240,7 @@ export class Client {
    * Releases the entry and fails if the user may not apply a batch (AccessDeniedError), or for an invalid result (see `Handler`).
    */
   async consume(stream: string, group: string, handler: Handler, options: ConsumeOptions = {}): Promise<void> {
-    await new Worker(this.#calls, stream, group, handler, options).run(options.signal);
+    await new Worker(this.#calls, this.#closing.signal, stream, group, handler, options).run(options.signal);
   }
 
   /** Yields the groups of a stream. Fails with NotFoundError if it is missing. */

@@ -10,8 +10,8 @@ import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { optional, toGroup } from './convert.js';
 import {
-  AccessDeniedError, AlreadyExistsError, ConflictError, DecodeError, invalid, InvalidArgumentError, MillstreamError, NotFoundError,
-  OutcomeUnknownError, StreamFullError, UnavailableError,
+  AccessDeniedError, AlreadyExistsError, ClosedError, ConflictError, DecodeError, invalid, InvalidArgumentError, MillstreamError,
+  NotFoundError, OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
 import { fullPauseMs } from './failure.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
@@ -54,7 +54,11 @@ export class Worker {
   /** Checks the condition that `run` waits for. */
   #progressed = (): void => {};
 
-  constructor(private readonly calls: Calls, stream: string, group: string, private readonly handler: Handler, options: ConsumeOptions) {
+  /** `closing` aborts when the client begins to close. */
+  constructor(
+    private readonly calls: Calls, private readonly closing: AbortSignal, stream: string, group: string, private readonly handler: Handler,
+    options: ConsumeOptions,
+  ) {
     check.options(options, 'concurrency', 'graceMs', 'handlerTimeoutMs', 'name', 'maxEntries', 'maxBytes', 'onError');
     const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName() } = options;
     const { onError = (error, delivery) => print(this.#start, error, delivery) } = options;
@@ -100,6 +104,10 @@ export class Worker {
     const subscription = this.#subscription;
     let failure: Error | undefined;
     const unsubscribe = onAbort(signal, () => this.#stop());
+    const unsubscribeFromClient = onAbort(this.closing, () => {
+      if (!this.#stopping) this.#fatal = new ClosedError('the client is closed');
+      this.#stop();
+    });
     const connection = subscription.run(this.calls.timeoutMs, this.#ended.signal).catch((error: Error) => {
       failure = withAdvice(this.#start, error);
       this.#stop();
@@ -116,6 +124,7 @@ export class Worker {
       if (unconfirmed > 0) throw new OutcomeUnknownError(`no node confirmed the results of ${unconfirmed} deliveries`);
     } finally {
       unsubscribe();
+      unsubscribeFromClient();
       clearTimeout(this.#stallTimer);
       this.#ended.abort();
       await connection;
@@ -325,6 +334,7 @@ export class Worker {
     this.#spans.get(delivery)?.(error);
     // The loss was reported, and is the likely cause of the error.
     if (!this.#subscription.holds(entry)) return;
+    if (error instanceof ClosedError && this.closing.aborted) return this.#stopWith(error, entry);
     const outcome: Outcome = { action: SettleAction.FAIL, reason: reasonOf(error) };
     if (error instanceof Reject || error instanceof DecodeError) outcome.action = SettleAction.REJECT;
     if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);

@@ -219,6 +219,32 @@ scenario('a worker ends without a lease, its client or its group', async ({ clie
   }
 });
 
+scenario('a closing client stops its workers, and uses up no delivery', async (fixture) => {
+  const { client, connect, other, dead, policy, fill, consume, counters } = fixture;
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await client.append(other, { n: 0 });
+  await client.setCapacity(other, { maxLength: 1 });
+  await fill(5);
+  const [closing, started, proceed] = [connect(), gate(), gate()];
+  const producer = closing.producer(other);
+  const stored = producer.append({ n: 1 });
+  let calls = 0;
+  const worker = consume(async () => {
+    calls++;
+    started.open();
+    await proceed;
+    await producer.append({ n: 2 });
+  }, {}, closing);
+  await started;
+  const closed = closing.close();
+  proceed.open();
+  await assert.rejects(worker.done, ClosedError);
+  const { failed, inFlight, deadLettered } = await counters();
+  assert.deepEqual([calls, failed, inFlight, deadLettered], [1, 0, 0, 0]);
+  await client.setCapacity(other, { maxLength: 2 });
+  await Promise.all([closed, stored]);
+});
+
 scenario('a result whose work would be lost releases its entry and ends the worker', async (fixture) => {
   const { policy, fill, consume, counters, group, dead } = fixture;
   await policy({ maxDeliveries: 1, deadLetterStream: dead });
