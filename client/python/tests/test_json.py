@@ -80,6 +80,12 @@ class Json(unittest.TestCase):
         self.assertEqual((decode(small | large, '{"x":1,"y":2}'), decode(float | int, str(2**60 + 1))), (large(1, 2), 2**60 + 1))
         self.assertEqual(decode(make_dataclass("Counted", [("n", int, field(init=False, default=0))]), '{"n":5}').n, 5)
 
+    def test_a_union_reads_text_as_json_only_if_no_member_takes_it(self):
+        for number, text, flag in zip(both_kinds(id=int), both_kinds(id=str), both_kinds(id=bool), strict=True):
+            for value in (number(id=7), text(id="7")):
+                self.assertEqual([Delivery.of(value).decode(it) for it in (number | text, text | number)], [value] * 2)
+            self.assertEqual(Delivery.of({"id": "7"}).decode(flag | number), number(id=7))
+
     def test_a_model_reads_its_own_entry_or_is_refused(self):
         class Order(pydantic.BaseModel, extra="forbid"):
             counts: pydantic.Json[list[int]]

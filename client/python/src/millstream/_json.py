@@ -115,7 +115,7 @@ _loads = json.JSONDecoder(parse_float=_Fraction, parse_constant=_refuse_constant
 
 def _parse(name: str, value: bytes, is_json: bool) -> Any:
     try:
-        return _loads(value.decode()) if is_json else _Text(value.decode())
+        return _loads(value.decode()) if is_json else value.decode()
     except (ValueError, RecursionError):
         raise ValueError(f"the field {name} is not {'JSON' if is_json else 'UTF-8'}") from None
 
@@ -147,7 +147,10 @@ def decode(fields: Iterable[tuple[bytes, bytes]], wanted: Any) -> Any:
         values.setdefault(name, b"null")
     json_names = set(names)
     properties = {name: _parse(name, value, name in json_names) for name, value in values.items() if name not in _NOT_PROPERTIES}
-    return _convert(properties, wanted, "")
+    # A member of a union that takes the texts as they are must win over one that reads them as JSON.
+    with suppress(ValueError):
+        return _convert(properties, wanted, "")
+    return _convert({name: value if name in json_names else _Text(value) for name, value in properties.items()}, wanted, "")
 
 
 def _convert(value: Any, wanted: Any, path: str) -> Any:
