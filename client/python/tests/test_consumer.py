@@ -46,6 +46,28 @@ class Consumer(Case):
             consumer.run()
         self.assertIn(f"delivery 1 of entry {entry_id} (stream {self.stream!r}, group 'g') failed", logs.output[0])
 
+    async def test_a_closing_client_stops_its_consumers_and_uses_up_no_delivery(self):
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.fill(5)
+        full = f"{self.stream}:full"
+        self.client.append(full, {"n": 0})
+        self.client.set_capacity(full, m.Capacity(max_length=1))
+        client, calls = self.connect_async(), []
+        producer = m.AsyncProducer(client, full)
+        await producer.send({"n": 1})
+
+        async def handle(_):
+            calls.append(asyncio.create_task(client.close()))
+            await asyncio.sleep(0)
+            await producer.send({"n": 2})
+
+        with self.assertRaises(m.ClosedError):
+            await asyncio.wait_for(m.AsyncConsumer(client, self.stream, "g", handle).run(), PATIENCE)
+        info = self.info()
+        self.assertEqual((len(calls), info.failed, info.in_flight, info.dead_lettered), (1, 0, 0, 0))
+        self.client.set_capacity(full, m.Capacity(max_length=2))
+        await calls[0]
+
     def test_failures_become_dead_letters_with_their_reasons_and_are_redriven(self):
         self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
         errors = [ValueError("x" + "é" * 1000), m.Reject("malformed"), KeyError(), SystemExit(3), ValueError("\ud800")]

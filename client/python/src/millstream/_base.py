@@ -15,6 +15,7 @@ from ._types import Entry
 from .v1 import stream_service_pb2 as streams
 
 if TYPE_CHECKING:
+    from ._consumer import AsyncConsumer
     from ._producer import AsyncProducer
     from ._tracing import Tracing
 
@@ -40,6 +41,8 @@ class ClientBase:
         self._tracing = _tracing() if self.options.tracing else None
         # Those with entries that are not stored, and whose failure no flush has reported.
         self._producers: set[AsyncProducer] = set()
+        # Those that run.
+        self._consumers: set[AsyncConsumer] = set()
         self._closing = False
 
     async def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:

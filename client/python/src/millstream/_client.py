@@ -75,11 +75,14 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
             log.warning("a producer of the interrupted client has failed entries: %s", error)
 
     async def close(self) -> None:
-        """Stores what the producers have queued, each within its `timeout`, and closes the connections. Stop consumers first.
+        """Stores what the producers have queued, each within its `timeout`, and closes the connections.
 
+        Consumers take no further entries, but this does not wait for their handlers.
         Raises the first error of an entry that no `flush` has reported. The client is closed in any case.
         """
         self._closing = True
+        for consumer in list(self._consumers):
+            consumer._stop_for_close()
         try:
             outcomes = await asyncio.gather(*(it._close_in_time() for it in list(self._producers)), return_exceptions=True)
             await self._calls.close(self.options.timeout)

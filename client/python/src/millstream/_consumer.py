@@ -156,6 +156,9 @@ class AsyncConsumer:
         connection, stopping = asyncio.create_task(self._stay_connected()), asyncio.create_task(self._stopping.wait())
         connection.add_done_callback(lambda _: self._changed.set())
         try:
+            self._client._consumers.add(self)
+            if self._client._closing:
+                self._stop_for_close()
             await asyncio.wait([connection, stopping], return_when=asyncio.FIRST_COMPLETED)
             self.stop()
             stopped_at = time.monotonic()
@@ -173,6 +176,7 @@ class AsyncConsumer:
                 message = f"no node confirmed the results of {unconfirmed} deliveries"
                 raise OutcomeUnknownError(self._transport.with_cause(message, stopped_at))
         finally:
+            self._client._consumers.discard(self)
             try:
                 await self._close(connection)
             finally:
@@ -200,6 +204,13 @@ class AsyncConsumer:
             self._stopping.set()
             self._send(pb.ConsumeRequest(drain=True))
             self._release_waiting()
+
+    def _stop_for_close(self) -> None:
+        """Ends the consumer when its client begins to close, because its handlers can no longer use producers."""
+        # The child of a fork has another loop, and must not touch the call of its parent.
+        if self._loop is asyncio.get_running_loop() and not self._stopping.is_set():
+            self._fatal = ClosedError("the client is closed")
+            self.stop()
 
     def _stop_with(self, error: Exception, delivery: Delivery) -> None:
         """Ends the consumer for a fault that is not the entry's. Failing the delivery would make each entry a dead letter."""
@@ -473,7 +484,9 @@ class AsyncConsumer:
 
     def _fail(self, delivery: Delivery, error: BaseException) -> None:
         count, entry = delivery.delivery_count, describe(self._start, delivery)
-        if isinstance(error, Reject | DecodeError):
+        if isinstance(error, ClosedError) and self._client._closing:
+            self._stop_with(error, delivery)
+        elif isinstance(error, Reject | DecodeError):
             # Without a dead-letter stream, nothing else shows the cause.
             if isinstance(error, DecodeError):
                 log.warning("delivery %d of %s failed: %s", count, entry, error)
@@ -493,7 +506,7 @@ class AsyncConsumer:
             # Unlike a failure or an expired lease, this uses up no delivery.
             self._settle(delivery, Action.RELEASE)
         except Exception as error:
-            if isinstance(error, AccessDeniedError) or needs_newer_nodes(error):
+            if isinstance(error, AccessDeniedError | ClosedError) or needs_newer_nodes(error):
                 self._stop_with(error, delivery)
             else:
                 log.warning("the result of %s was refused: %s", describe(self._start, delivery), error)
