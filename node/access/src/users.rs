@@ -7,12 +7,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_streams::redis::arguments::is_word;
-use millstream_streams::redis::describe;
+use millstream_streams::redis::call::Call;
 use millstream_streams::redis::listings::Visible;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table, topology};
+use millstream_streams::redis::{
+    CommandSpec, Execution, Flag, KeyAccess, describe, dispatch, glob, permissions, table, topology,
+};
 use millstream_streams::{
-    Command, DEFAULT_USER, PasswordHash, State, StreamPattern, SubscriptionKind, User, UserLimits, UserRecord,
+    Command, DEFAULT_DB, DEFAULT_USER, PasswordHash, State, StreamPattern, SubscriptionKind, User, UserLimits,
+    UserRecord,
 };
 use subtle::ConstantTimeEq;
 
@@ -114,8 +117,21 @@ impl Account {
         let keys = describe::keys_of(found, request).unwrap_or_default();
         let keys = || keys.iter().map(|key| &key[..]);
         self.check_request(found, request.get(1).map(|first| &**first), keys())?;
+        // A declaration stands for several commands, and need not name its dead-letter stream.
+        if found.name == "xgroup|queue"
+            && let Ok(Call::Execute(operation)) = dispatch::parse(found, request, DEFAULT_DB)
+        {
+            operation.commands.iter().try_for_each(|command| self.check_parts(command))?;
+        }
         let also_reads = found.name == "set" && request.iter().skip(3).any(|option| is_word(option, "GET"));
         if also_reads { self.check_streams(const { table::named("get") }, keys()) } else { Ok(()) }
+    }
+
+    /// Checks each action that a command of the state machine needs.
+    fn check_parts(&self, command: &Command) -> Result<(), Denied> {
+        permissions::check(command, &mut |action, streams| {
+            self.check(action, streams.iter().map(|stream| stream.as_bytes()))
+        })
     }
 
     /// Checks a command of pub/sub. As in Redis, only publishing and subscribing need permissions for channels.
@@ -450,9 +466,7 @@ impl Caller {
         if self.is_unrestricted() {
             return Ok(());
         }
-        permissions::check(command, &mut |action, streams| {
-            self.check(action, streams.iter().map(|stream| stream.as_bytes()))
-        })
+        self.account.check_parts(command)
     }
 
     /// The caller as of a later change of the users, if it may still execute the command.
