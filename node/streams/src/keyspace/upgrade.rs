@@ -36,6 +36,9 @@ impl Keyspace {
                     let _ = group.store_policy(Some(&policy));
                 }
             }
+            if stream.schedule.is_some() {
+                stream.schedule_mut().date_moves_by_last_ticks();
+            }
             stream.touch(index);
         }
 

@@ -166,6 +166,17 @@ impl Schedule {
         self.by_move.last().filter(|(moved_ms, _)| is_far_ahead(*moved_ms, unix_ms)).map(|(_, name)| name)
     }
 
+    /// Lets [`Schedule::first_ahead`] find the schedules that a wrong clock has stopped before their moves were recorded.
+    pub(crate) fn date_moves_by_last_ticks(&mut self) {
+        for (name, named) in &self.named().clone() {
+            if let Named::Recurring(fields, recurring) = named {
+                let moved_ms = recurring.last.map(|last| last.planned_ms);
+                let dated = Recurring { moved_ms, ..Recurring::clone(recurring) };
+                self.set_named(name, Some(Named::Recurring(fields.clone(), Box::new(dated))));
+            }
+        }
+    }
+
     /// The running schedules that have skipped their last ticks, with the number of those, the greatest first.
     pub(crate) fn skipping(&self) -> impl Iterator<Item = (&ScheduleName, &Recurring, u64)> {
         self.by_skips.iter().rev().filter_map(|(ticks, name)| Some((name, self.recurring(name)?.1, *ticks)))
