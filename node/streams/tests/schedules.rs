@@ -171,20 +171,19 @@ fn a_schedule_continues_after_a_clock_that_was_far_ahead() {
 }
 
 #[test]
-fn a_declaration_restarts_a_schedule_that_a_wrong_clock_has_stopped_in_0_7() {
+fn the_upgrade_restarts_a_schedule_that_a_wrong_clock_has_stopped_in_0_7() {
     let (mut node, declaration) = (Node::following(Rules::V0_7), "XSCHEDULE REPEAT s report EVERY 1000 a 1");
     node.apply(SetTimeOffset { offset_ms: 24 * HOUR_MS as i64 }.into()).outcome.unwrap();
     node.run(declaration);
     node.wait(1_000);
     node.apply(SetTimeOffset { offset_ms: 0 }.into()).outcome.unwrap();
-    let entries_after_declaration = |node: &mut Node| {
-        node.run(declaration);
-        node.wait(1_000);
-        values(&node.state, &node.store, ["a"]).len()
-    };
-    assert_eq!(entries_after_declaration(&mut node), 1);
+    node.run(declaration);
+    node.wait(1_000);
+    assert_eq!(values(&node.state, &node.store, ["a"]).len(), 1);
     node.apply(FinishUpgrade { version: levels::Version::NEWEST }.into()).outcome.unwrap();
-    assert_eq!(entries_after_declaration(&mut node), 2);
+    node.wait(1_000);
+    node.wait(1_000);
+    assert!(1 < values(&node.state, &node.store, ["a"]).len());
 }
 
 #[test]
@@ -298,6 +297,8 @@ fn a_request_that_cannot_mean_what_it_says_is_refused() {
         ("ADD s AT 1800000000 a 1", "ERR AT: 1800000000 is before 1973, so it is probably in seconds"),
         ("ADD s IDMPAUTO shop NAME n DELAY 5 a 1", "ERR IDMPAUTO: cannot be used with a name"),
         ("ADD s DELAY 5 NAME n a 1", "NAME must precede"),
+        ("ADD s DELAY 5 a 1 NAME n", "NAME must precede"),
+        ("REPEAT s n EVERY 1000 tz Asia/Tokyo a 1", "TZ needs CRON"),
         ("ADD s NAME n DELAY 5 keepdue a 1", "KEEPDUE must precede"),
         ("ADD s DELAY 5 a 1 IdmpAuto shop", "IDMPAUTO must precede"),
         ("ADD s DELAY 5 idmp shop 7 a 1", "IDMP must precede"),

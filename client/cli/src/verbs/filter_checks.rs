@@ -24,10 +24,15 @@ fn doubt(condition: &FieldCondition) -> Option<String> {
     let advice = match &value[..] {
         [b'=', ..] => "write FIELD=VALUE with one equals sign, or use --filter-one-of for this very value",
         [.., b'*'] => "for the start of a value, use --filter-prefix, and for this very value --filter-one-of",
-        _ if value.contains(&b',') || value.contains(&b'|') => "for several values, use --filter-one-of FIELD=A,B",
+        _ if is_list(value) => "for several values, use --filter-one-of FIELD=A,B",
         _ => return None,
     };
     Some(format!("the filter would require that `{field}` is exactly `{}`; {advice}", bytes_as_text(value)))
+}
+
+/// A comma before a space belongs to a text, such as `Washington, DC`.
+fn is_list(value: &[u8]) -> bool {
+    value.contains(&b'|') || value.windows(2).any(|pair| matches!(pair, [b',', next] if *next != b' '))
 }
 
 /// Warns if the stream has entries, and the filter matches none of the newest.

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use super::option_words::word_for;
 use super::resp::{BULK_BYTES, Resp, Written};
 use crate::commands::{Command, Outcome, Reply};
 use crate::limits::REPLY_ENTRY_BYTES;
-use crate::redis::streams::policy_options::word_for;
 use crate::stream::references::Removal;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;

@@ -21,6 +21,7 @@ pub mod encode;
 pub mod keys;
 pub mod listings;
 pub mod local;
+mod option_words;
 mod others;
 pub mod pages;
 pub mod permissions;

@@ -126,10 +126,9 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
         return Err(ErrorReply::arity("xadd"));
     }
     // As a field, it would be stored and check nothing.
-    if let [name, value, ..] = pairs
-        && name.eq_ignore_ascii_case(b"IFKEYLAST")
-        && str::from_utf8(value).is_ok_and(|id| id.parse::<EntryId>().is_ok() || id.parse::<u64>().is_ok())
-    {
+    let is_id =
+        |value: &[u8]| str::from_utf8(value).is_ok_and(|id| id.parse::<EntryId>().is_ok() || id.parse::<u64>().is_ok());
+    if pairs.chunks_exact(2).any(|pair| pair[0].eq_ignore_ascii_case(b"IFKEYLAST") && is_id(&pair[1])) {
         return Err(ErrorReply::err("syntax error, IFKEYLAST must come before the id"));
     }
     if id == NewId::Explicit(EntryId::MIN) {

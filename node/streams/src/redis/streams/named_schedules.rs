@@ -43,6 +43,9 @@ pub(crate) fn repeat(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
             "syntax error, TZ must precede CRON; a field with that name also needs the option",
         ));
     }
+    if matches!(recurrence, Recurrence::EveryMs(_)) && arguments.take_word("TZ") {
+        return Err(ErrorReply::err("TZ needs CRON; a field with that name must not be the first"));
+    }
     if has_field(arguments, "NOOVERLAP") {
         return Err(ErrorReply::err("syntax error, NOOVERLAP must precede EVERY or CRON"));
     }

@@ -58,48 +58,11 @@ pub(crate) fn declare_queue(arguments: &mut Arguments<'_>, encode: Encoder) -> P
     if !arguments.is_empty() {
         return Err(arguments.invalid_tail("XGROUP"));
     }
+    if let Some(lease_ms) = policy.lease_ms.filter(|lease_ms| *lease_ms < 1_000) {
+        return Err(ErrorReply::err(format!("LEASE {lease_ms} is less than a second; give milliseconds")));
+    }
     let declare = DeclareQueue::new(stream, group, policy, delete_finished);
     Ok(Call::command(declare.map_err(|refusal| ErrorReply::err(refusal.to_string()))?, encode))
-}
-
-/// The word of an option, for the name of a field in a refusal.
-pub(crate) fn word_for(field: &str) -> Option<&'static str> {
-    Some(match field {
-        "policy.lease_ms" => "LEASE",
-        "policy.backoff.min_ms" => "the minimum of BACKOFF",
-        "policy.backoff.max_ms" => "the maximum of BACKOFF",
-        "policy.max_deliveries" => "MAXDELIVERIES",
-        "policy.dead_letter_stream" => "DEADLETTER",
-        "policy.ordering_key" => "ORDERBY",
-        "policy.max_in_flight" => "MAXINFLIGHT",
-        "policy.max_in_flight_per_consumer" => "CONSUMERINFLIGHT",
-        "policy.max_in_flight_per_tenant" => "TENANTINFLIGHT",
-        "policy.jitter_percent" => "JITTER",
-        "policy.circuit_breaker.failures" => "the failures of BREAKER",
-        "policy.circuit_breaker.pause_ms" => "the pause of BREAKER",
-        "policy.rate_limit.entries" => "the count of RATE",
-        "policy.rate_limit.period_ms" => "the period of RATE",
-        "policy.rate_limit.field" => "RATEBY",
-        "policy.rate_limit.burst" => "BURST",
-        "policy.priority_field" => "PRIORITY",
-        "policy.fairness_field" => "FAIRBY",
-        "policy.lookahead" => "LOOKAHEAD",
-        "policy.max_wait_ms" => "MAXWAIT",
-        "policy.deadline_field" => "DEADLINE",
-        "retention.max_age_ms" => "MAXAGE",
-        "capacity.max_length" => "MAXLEN",
-        "capacity.max_bytes" => "MAXBYTES",
-        "capacity.max_unfinished" => "MAXUNFINISHED",
-        "settlements.delay_ms" | "delay_ms" => "DELAY",
-        "every_ms" => "EVERY",
-        "time_zone" => "TZ",
-        "cron" => "CRON",
-        "if_key_last_id" => "IFKEYLAST",
-        "delivery_count" => "RETRYCOUNT",
-        "total_max" => "MAXCOUNT",
-        _ if field.contains("policy.filter") => "FILTER",
-        _ => return None,
-    })
 }
 
 /// Takes options up to the first other word. Also returns which were named.

@@ -37,8 +37,8 @@ pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
         () => return Err(ErrorReply::err("syntax error, expected DELAY or AT")),
     };
     let due = due(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("the time must not be negative"))?);
-    // Many entries have a field `name`, so only this spelling and place reveal the option.
-    if debounce.is_none() && arguments.peek().is_some_and(|word| *word == "NAME") {
+    // Many entries have a field `name`, so only capitals reveal the option.
+    if debounce.is_none() && arguments.rest().iter().step_by(2).any(|word| *word == "NAME") {
         return Err(ErrorReply::err("syntax error, NAME must precede DELAY or AT"));
     }
     if let Some(option) = ["IDMP", "IDMPAUTO", "KEEPDUE"].into_iter().find(|option| has_field(arguments, option)) {

@@ -388,6 +388,7 @@ fn policies_are_set_shown_and_removed() {
         ),
         ("XGROUP POLICY s g DEADLETTER s", "(ERR DEADLETTER: must not be the stream of the group)"),
         ("XGROUP QUEUE s g LEASE 9999999999", "(ERR LEASE exceeds the limit of 30 days)"),
+        ("XADD s * f v IFKEYLAST 5-0", "(ERR syntax error, IFKEYLAST must come before the id)"),
         ("XADD s * ifkeylast 0 f v", "(ERR syntax error, IFKEYLAST must come before the id)"),
         ("XGROUP POLICY s other LEASE 5", "(NOGROUP No such consumer group 'other' for key name 's')"),
         ("XINFO POLICY s g", &all),
