@@ -166,7 +166,12 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
     let pending = counted(pending, "entry is", "entries are");
     if is_on_time(&facts.report) {
         let sentence = format!("The group is up to date: it has read all entries, and {pending} pending.");
-        return Explanation::new(Finding::UpToDate, sentence, NOTHING_TO_DO).and(stages(facts));
+        let next_step = if 0 < facts.info.in_backoff {
+            format!("Some entries have failed. Explain a pending one, such as {id}, to see why.")
+        } else {
+            NOTHING_TO_DO.to_owned()
+        };
+        return Explanation::new(Finding::UpToDate, sentence, next_step).and(stages(facts));
     }
     let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
     let sentence =

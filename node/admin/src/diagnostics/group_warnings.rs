@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::explanation::{Explanation, quoted};
 use super::filter::SAMPLE_ENTRIES_MAX;
-use super::report_cache::kept_for;
+use super::report_cache::{Warnings, kept_for};
 use super::words::counted;
 use crate::Admin;
 
@@ -30,11 +30,6 @@ const CHECK_FIELD: &str = "Correct the name in the policy, or add the field to t
 const FINISH_TICK: &str = "Check the worker that has the schedule's last entry. A lease in the policy delivers that again if the worker is gone.";
 /// A single skipped tick is what the option is for.
 const SKIPPED_TICKS_MIN: u64 = 2;
-
-type Warnings = Arc<Vec<(StreamName, String)>>;
-
-/// The warnings about all streams, and until when they are kept.
-pub(crate) type KeptWarnings = parking_lot::Mutex<Option<(Instant, Warnings)>>;
 
 impl Admin {
     /// The warnings for the health of the cluster, about the streams that the caller may read. They may be some seconds old.

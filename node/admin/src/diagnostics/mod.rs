@@ -33,9 +33,9 @@ pub mod words;
 
 pub use examine::{Amount, Examined};
 pub use explanation::Explanation;
-pub(super) use group_warnings::KeptWarnings;
 pub(super) use letter_counts::LetterCounts;
 pub use nodes::{ClusterView, NodeView};
+pub(super) use report_cache::KeptWarnings;
 pub use report_cache::Report;
 pub(super) use report_cache::ReportCache;
 pub(super) use trend::Trends;

@@ -18,6 +18,11 @@ const KEPT_PER_WORK_UNIT: Duration = Duration::from_micros(50);
 const KEPT_MAX: Duration = Duration::from_secs(60);
 const REPORTS_MAX: usize = 16;
 
+pub(super) type Warnings = Arc<Vec<(StreamName, String)>>;
+
+/// The warnings about the groups of all streams, and until when they are kept.
+pub(crate) type KeptWarnings = parking_lot::Mutex<Option<(Instant, Warnings)>>;
+
 /// The worst groups, and the sums over all.
 #[derive(Debug, Default)]
 pub struct Report {

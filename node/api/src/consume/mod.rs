@@ -297,7 +297,7 @@ impl<'a> Consumer<'a> {
     /// The lease of the group, by the state of this node.
     fn lease_ms(&self) -> Result<u64> {
         let lease_ms = self.api.service.node().lease_ms(&self.stream, &self.group)?;
-        let problem = "needs a policy with a lease, so that the entries of a broken call are delivered again; declare it as a queue";
+        let problem = "needs a policy with a lease, so that the entries of a broken call are delivered again; declare it as a queue, or give the group of a view a lease and an ordering key";
         lease_ms.ok_or_else(|| ApiError::invalid("group", problem))
     }
 
