@@ -187,6 +187,7 @@ fn failed_and_rejected_entries_become_dead_letters_and_can_be_redriven() {
     run(async {
         let client = cluster.client([1]);
         let policy = Policy::new().lease(LONG).max_deliveries(2).dead_letter_stream("dead");
+        let policy = policy.backoff(Duration::ZERO, Duration::ZERO);
         prepare(&client, policy.clone(), 3).await;
         let handler = |delivery: Delivery| match (text(&delivery.entry, "n"), delivery.delivery_count) {
             ("0", 1) => Err(Failure::retry("busy")),
@@ -224,7 +225,7 @@ fn a_scheduled_entry_reaches_the_consumer_unless_it_is_cancelled() {
         assert_eq!(listed.try_collect::<Vec<_>>().await.expect("listed"), tickets);
         assert_eq!(client.cancel_scheduled("s", tickets).await.expect("cancelled").cancelled, 3);
 
-        client.schedule(Schedule::at("s", 1).field("n", "due")).await.expect("stored");
+        client.schedule(Schedule::at("s", 0).field("n", "due")).await.expect("stored");
         let handler = |it: Delivery| if text(&it.entry, "n") == "due" { Ok(()) } else { Err("another entry".into()) };
         assert_eq!(consume(&client, 1, handler).await.acknowledged, 1);
     });

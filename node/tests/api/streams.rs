@@ -153,7 +153,7 @@ async fn retention_is_enforced_without_being_asked_for() {
     let ack = pb::AckRequest { stream: "acked".into(), group: "g".into(), ids: vec![id(1, 0)], request: None };
     c.groups.clone().ack(ack).await.expect("acknowledged");
 
-    let none = pb::Retention::default;
+    let none = || pb::Retention { references: pb::References::Keep.into(), ..Default::default() };
     configure(c, "length", pb::Retention { max_length: Some(1), ..none() }).await;
     configure(c, "id", pb::Retention { min_id: Some(id(3, 0)), ..none() }).await;
     configure(c, "bytes", pb::Retention { max_bytes: Some(3 * entry_bytes), ..none() }).await;

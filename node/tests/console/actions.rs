@@ -151,7 +151,7 @@ fn all_entries_of_one_consumer_are_released() {
         let browser = Browser::new(&cluster, 1);
         prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XGROUP CREATE s g 0"]).await;
         // Entry 1 reaches its consumer after an expired lease, so only a release in that consumer's name counts.
-        prepare(redis, &["XGROUP POLICY s g LEASE 1", "XREADGROUP GROUP g old COUNT 1 STREAMS s >"]).await;
+        prepare(redis, &["XGROUP POLICY s g LEASE 1 BACKOFF 0 0", "XREADGROUP GROUP g old COUNT 1 STREAMS s >"]).await;
         while !redis.ask("XPENDING s g - + 1 old").await.starts_with("[]") {}
         prepare(redis, &["XGROUP POLICY s g LEASE 600000", "XREADGROUP GROUP g ada COUNT 1 STREAMS s >"]).await;
         prepare(redis, &["XREADGROUP GROUP g grace COUNT 1 STREAMS s >", "XREADGROUP GROUP g grace STREAMS s >"]).await;

@@ -30,9 +30,11 @@ fn defaults_are_listed_previewed_applied_and_deleted() {
 
         redis.ask("XREADGROUP GROUP g ada STREAMS s >").await;
         let info = client.get_policy("s", "g").await.expect("read");
-        assert_eq!((info.policy.as_ref(), info.in_flight, info.waiting), (Some(&policy), 1, 1));
+        let completed = policy.clone().backoff(Duration::from_secs(1), Duration::from_secs(60));
+        assert_eq!((info.policy, info.in_flight, info.waiting), (Some(completed), 1, 1));
         client.update_policy("s", "g", Policy::new(), &[PolicyOption::MaxInFlightPerTenant]).await.expect("updated");
-        assert_eq!(client.get_policy("s", "g").await.expect("read").policy, Some(Policy::new().fairness_field("t")));
+        let left = Policy::new().fairness_field("t").backoff(Duration::from_secs(1), Duration::from_secs(60));
+        assert_eq!(client.get_policy("s", "g").await.expect("read").policy, Some(left));
         client.set_policy("s", "g", policy).await.expect("set");
     });
 }

@@ -87,7 +87,7 @@ impl Worker {
     /// Starts again with the stream `s`, which has this policy, and the stream `other`, which has none.
     async fn create(&mut self, policy: &str) {
         let requests = format!(
-            "FLUSHALL; XGROUP CREATE other g 0 MKSTREAM; XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g {policy}"
+            "FLUSHALL; XGROUP CREATE other g 0 MKSTREAM; XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g BACKOFF 0 0 {policy}"
         );
         assert_eq!(self.ask(&requests).await, "OK");
     }

@@ -224,5 +224,7 @@ fn a_declaration_needs_the_permissions_of_its_parts() {
             assert_eq!(admin.ask(&format!("ACL SETUSER ada {permission}")).await, "OK");
         }
         assert_eq!(ada.ask("XGROUP QUEUE s g DELETEFINISHED").await, "OK");
+        let in_seconds = ada.ask("XGROUP QUEUE s g LEASE 30").await;
+        assert_eq!(in_seconds, "-ERR LEASE 30 is less than a second; give milliseconds");
     });
 }

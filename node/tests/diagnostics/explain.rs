@@ -197,7 +197,7 @@ fn the_last_failure_is_known_during_the_next_delivery() {
     let mut cluster = Cluster::start(1, with_resp);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", "XGROUP POLICY s g LEASE 600000"]).await;
+        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", "XGROUP POLICY s g LEASE 600000 BACKOFF 0 0"]).await;
         prepare(redis, &["XREADGROUP GROUP g ada STREAMS s >", "XFAIL s g ada timeout 1"]).await;
         prepare(redis, &["XREADGROUP GROUP g grace STREAMS s >"]).await;
     });

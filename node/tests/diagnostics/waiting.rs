@@ -119,7 +119,7 @@ fn an_open_circuit_breaker_is_shown_like_a_pause() {
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
         prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0"]).await;
-        prepare(redis, &["XGROUP POLICY s g BREAKER 1 3600000", READ_ONE, "XFAIL s g ada down 1"]).await;
+        prepare(redis, &["XGROUP POLICY s g BACKOFF 0 0 BREAKER 1 3600000", READ_ONE, "XFAIL s g ada down 1"]).await;
         assert_eq!(reported(&cluster).await, (GroupHealth::Paused, 1));
         for id in [None, Some(1), Some(2)] {
             check(&cluster, id, Finding::CircuitOpen, &["open after 1 failure", "every 1 h", "XGROUP RESUME"]).await;

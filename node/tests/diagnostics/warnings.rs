@@ -97,13 +97,12 @@ fn a_held_retention_and_a_missing_ordering_key_show_in_explanations_and_in_healt
         };
         prepare(redis, &["XDEFAULTS SET s RETENTION MAXLEN 1", "XGROUP QUEUE s g ORDERBY customerId"]).await;
         redis.ask_all(&["XADD s * customer 1"; 3]).await;
-        check(&cluster, None, Finding::FieldMissing, &["ordering key \"customerId\"", "far beyond its retention"])
-            .await;
+        check(&cluster, None, Finding::Behind, &["ordering key \"customerId\"", "far beyond its retention"]).await;
         let [held, missing] = &warnings().await[..] else { panic!("two warnings") };
         assert!(held.contains("the group \"g\" holds the stream \"s\"") && missing.contains("\"customerId\""));
 
         prepare(redis, &["XGROUP POLICY s g UPDATE ORDERBY customer"]).await;
-        check(&cluster, None, Finding::HoldsRetention, &["--references keep"]).await;
+        check(&cluster, None, Finding::Behind, &["--references keep"]).await;
         prepare(redis, &["XGROUP SETID s g $"]).await;
         while !warnings().await.is_empty() {
             tokio::task::yield_now().await;

@@ -314,7 +314,7 @@ fn new_streams_get_the_idempotency_settings_of_the_node_that_creates_them() {
             .await;
         other.ask("XADD elsewhere 1 f v").await;
         for (stream, duration, keys) in
-            [("old", 100, 100), ("added", 5000, 1), ("grouped", 5000, 1), ("elsewhere", 100, 100)]
+            [("old", 100, 10_000), ("added", 5000, 1), ("grouped", 5000, 1), ("elsewhere", 100, 10_000)]
         {
             let info = other.ask(&format!("XINFO STREAM {stream}")).await;
             assert!(

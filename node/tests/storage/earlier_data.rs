@@ -81,7 +81,7 @@ impl Recorded {
         for (query, expected) in &self.replies {
             let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
             let comparable = |reply: &str| {
-                let reply = reply.replace(DEFAULTS_FIELDS_OF_0_7, "");
+                let reply = with_defaults_of_0_8(reply).replace(DEFAULTS_FIELDS_OF_0_7, "");
                 let reply = reply.replace(POLICY_FIELDS_OF_0_7, "").replace(POLICY_COUNTERS_OF_0_7, "");
                 without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
             };
@@ -89,6 +89,13 @@ impl Recorded {
             assert_eq!(comparable(&reply), comparable(&expected), "{query}");
         }
     }
+}
+
+/// A reply as it is when the upgrade has replaced the earlier defaults.
+fn with_defaults_of_0_8(reply: &str) -> String {
+    reply
+        .replace(r#""idmp-maxsize" :100 "#, r#""idmp-maxsize" :10000 "#)
+        .replace(r#""backoff-min" nil "backoff-max" nil"#, r#""backoff-min" :1000 "backoff-max" :60000"#)
 }
 
 /// Sends a query. Before 0.6.0, `last-delivered-id` was the id that is now `last-passed-id`.
