@@ -79,7 +79,8 @@ class _Unconfirmed:
 
     def warn(self) -> None:
         if self.count and self.process_id == os.getpid():
-            log.warning("the producer of the stream %r was not closed; entries that may be lost: %d", self.stream, self.count)
+            text = "the producer of the stream %r was not closed; entries that may be lost: %d; use `with`, or close it or its client"
+            log.warning(text, self.stream, self.count)
 
 
 class AsyncProducer:
