@@ -9,12 +9,12 @@ import baseline
 from nodes import Node, programs_in, wait_until
 
 # The values of these labels depend on the data or the build. Queries select the values of all others by name.
-VARIABLE_LABELS = {"stream", "group", "member", "version", "prefix", "user"}
+VARIABLE_LABELS = {"stream", "group", "member", "version", "prefix", "user", "schedule"}
 # These metrics have samples only after an answer of another member or of the archive.
 LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
 # These need a survey of all streams.
 LATE_ON_LEADER |= {"group_last_trimmed_unread_seconds", "stream_waiting_for_group_entries", "group_last_dead_letter_seconds"}
-LATE_ON_LEADER |= {"quota_used"}
+LATE_ON_LEADER |= {"quota_used", "schedule_skipped_ticks"}
 LATE_ON_STANDBY = {"standby_source_stale"}
 TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
@@ -72,6 +72,8 @@ def pages(build: Path) -> str:
             "read-group billing ada orders=>",
             "schedule add orders --delay=1h item=pen",
             "schedule repeat orders yearly item=calendar --cron=@yearly",
+            "group create reports writers 0 --create-stream",
+            "schedule repeat reports sales kind=sales --every=1s --no-overlap=writers",
             "append events item=book",
             "group create events audit 0",
             "trim events --maxlen=0",

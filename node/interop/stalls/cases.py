@@ -7,8 +7,8 @@ leading `!`, the case is expected to get errors.
 
 import functools
 
-# A search for these takes longest: the first is in the hour that the clocks skip, the second never fires, and the last two fire every
-# few years.
+# A search for these takes longest: the first is in the hour that the clocks skip, the second never fires, and the last two
+# fire every few years.
 SKIPPED_HOUR = "* * 2 * 3 0L"
 NO_SUCH_DAY = "0 0 31 2,4,6,9,11 *"
 RARE_DAY = "0 0 29 2 +MON"

@@ -79,7 +79,7 @@ class _Unconfirmed:
 
     def warn(self) -> None:
         if self.count and self.process_id == os.getpid():
-            text = "the producer of the stream %r was not closed; entries that may be lost: %d; use `with`, or close it or its client"
+            text = "the producer of the stream %r was not closed; entries that may be lost: %d; close it or its client"
             log.warning(text, self.stream, self.count)
 
 
