@@ -94,6 +94,8 @@ impl Machine {
 pub(crate) struct Identities {
     /// Empty until known.
     pub(crate) cluster_id: Arc<str>,
+    /// See [`State::restored_at`].
+    pub(crate) restored_at: u64,
     pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
 }
 
@@ -152,7 +154,7 @@ impl Shared {
             applied,
             first_deadline_ms: watch::Sender::new(None),
             finalization_index,
-            identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
+            identities: RwLock::new(Identities { cluster_id, restored_at: 0, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
             limits,
@@ -281,10 +283,10 @@ impl Shared {
 
     /// Copies the identities from the state, and writes the cluster's id to the data directory when it is first known.
     pub(crate) fn refresh_identities(&self) {
-        let (known, nodes) = {
+        let (known, restored_at, nodes) = {
             let machine = self.machine();
             let nodes = machine.state.nodes().map(|node| (node.node_id, node.clone())).collect();
-            (machine.state.cluster_id().map(Arc::<str>::from), nodes)
+            (machine.state.cluster_id().map(Arc::<str>::from), machine.state.restored_at(), nodes)
         };
         if let Some(cluster_id) = &known {
             self.keep_cluster_id(cluster_id);
@@ -293,6 +295,7 @@ impl Shared {
         if let Some(cluster_id) = known {
             identities.cluster_id = cluster_id;
         }
+        identities.restored_at = restored_at;
         identities.nodes = nodes;
     }
 

@@ -142,6 +142,12 @@ fn spare_voters(voter_sets: &[BTreeSet<NodeId>], running: &BTreeSet<NodeId>) -> 
 }
 
 impl Replica {
+    /// The cluster's id, which is empty until known, and the log index of its restore or promotion, or 0.
+    pub fn cluster(&self) -> (Arc<str>, u64) {
+        let identities = self.inner.shared.identities();
+        (identities.cluster_id.clone(), identities.restored_at)
+    }
+
     pub fn position(&self) -> Position {
         let shared = &self.inner.shared;
         Position {

@@ -124,6 +124,11 @@ impl<'a> LocalNode<'a> {
         self.0.replica.position()
     }
 
+    /// The cluster's id, which is empty until known, and the log index of its restore or promotion, or 0.
+    pub fn cluster(self) -> (Arc<str>, u64) {
+        self.0.replica.cluster()
+    }
+
     pub fn status(self) -> Status {
         self.0.replica.status()
     }

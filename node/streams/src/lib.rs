@@ -44,6 +44,7 @@ mod value;
 
 pub use cluster::expectations::{Expectations, OtherCluster};
 pub use cluster::hold::{ClusterHold, Switch};
+pub use cluster::lineage::{cluster_id_key, lineage, stored_cluster_id, successor_id};
 pub use cluster::nodes::NodeRecord;
 pub use cluster::request_keys::RequestKeyMemory;
 pub use cluster::sessions::RequestId;

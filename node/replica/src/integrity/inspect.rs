@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millstream_node_storage::{StateStore, StoreError};
 use millstream_node_types::{LogId, StoredMembership};
 use millstream_streams::rows::{body_of, describes};
-use millstream_streams::{Block, BlockKey, RowKey, State};
+use millstream_streams::{Block, BlockKey, RowKey, State, cluster_id_key, stored_cluster_id};
 
 use crate::checkpoint::rows;
 use crate::snapshot::install::{restore_state, why_not_restored};
@@ -19,6 +19,16 @@ const LISTED_MAX: usize = 100;
 pub fn coverage(store: &dyn StateStore) -> Result<Option<(Option<LogId>, StoredMembership)>, StoreError> {
     let Some(row) = store.get(rows::COVERAGE)? else { return Ok(None) };
     rows::decode_coverage(&row).map(Some).map_err(|what| StoreError::Corrupt { what })
+}
+
+/// A new id for a cluster that begins with this state. `random` makes it unique.
+pub fn successor_id(store: &dyn StateStore, random: u64) -> Result<String, StoreError> {
+    let row = store.get(&rows::core_key(&cluster_id_key()))?;
+    let id = row.map(|row| stored_cluster_id(&row)).transpose();
+    let id = id.map_err(|error| StoreError::Corrupt { what: error.to_string() })?.flatten();
+    // A cluster that was never created has had no clients.
+    let id = id.unwrap_or_else(|| format!("{:016x}", random.reverse_bits()));
+    Ok(millstream_streams::successor_id(&id, random))
 }
 
 /// Describes a row in one line. The error says what is wrong with it.

@@ -3,6 +3,7 @@
 
 pub(crate) mod expectations;
 pub(crate) mod hold;
+pub(crate) mod lineage;
 pub(crate) mod nodes;
 pub(crate) mod origin;
 pub(crate) mod request_keys;

@@ -151,7 +151,7 @@ impl Apply for ScheduleEntry {
         }
         let total_bytes = context.state.keyspace.scheduled_bytes() + added_bytes - removed_bytes;
         context.state.limits_in_log().check(ClusterLimit::Scheduled, total_bytes)?;
-        let counters_start = context.state.counters_start();
+        let counters_start = context.state.restored_at();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create_with_defaults(&self.stream, None, None);
         stream.index_unfinished();

@@ -242,15 +242,15 @@ impl State {
         self.meta.cluster_id.get_or_insert_with(|| cluster_id.to_owned())
     }
 
-    /// The number from which delivery tokens and tickets count. It is 0 unless the cluster was restored.
-    pub(crate) fn counters_start(&self) -> u64 {
+    /// The log index of the restore or promotion, from which delivery tokens and tickets count. It is 0 for a cluster that began empty.
+    pub fn restored_at(&self) -> u64 {
         self.origin.map_or(0, |origin| origin.restored_at)
     }
 
     /// The first delivery token of a new group. The group may replace a deleted one, whose tokens workers still have, and have used in
     /// request keys.
     pub(crate) fn first_token(&self) -> u64 {
-        self.counters_start().max(self.keyspace.tokens)
+        self.restored_at().max(self.keyspace.tokens)
     }
 
     /// Returns true if the cluster began with the state of another one, by a restore or as a standby.
