@@ -104,7 +104,7 @@ class Abilities(ClusterCase):
         self.assertEqual(self.output(stream), ["true", "false"])
         words = self.command("XINFO", "POLICY", stream, "g")
         policy = dict(zip(words[::2], words[1::2], strict=True))
-        self.assertEqual([policy["max-deliveries"], policy["dead-letter-stream"]], [7, f"{stream}:dead"])
+        self.assertEqual([policy["max-deliveries"], policy["dead-letter"]], [7, f"{stream}:dead"])
         self.assertEqual(self.redis.xreadgroup("g", "c", {stream: ">"}), [[stream, [("1-0", {"n": "1"})]]])
         self.redis.xack(stream, "g", "1-0")
         wait_for("the deletion of the finished entry", lambda: self.redis.xlen(stream) == 0)
