@@ -20,7 +20,7 @@ pub(crate) struct Backup {
     /// The file, named FILE.partial until it is complete. - is stdout: the backup is complete only if the exit code is
     /// 0
     file: PathBuf,
-    /// Replace an existing file
+    /// Replace an existing file, unless it is the backup of an unrelated cluster
     #[arg(long)]
     force: bool,
 }
@@ -39,6 +39,7 @@ impl Backup {
         let partial = file.with_file_name(name);
 
         let mut backup = client.backup().await?;
+        super::backup_owner::check_replaceable(&file, &backup.cluster_id)?;
         let mut target = create_for_owner(&partial)?;
         let bar = progress_bar(backup.length);
         while let Some(bytes) = backup.next().await? {

@@ -4,6 +4,7 @@ pub(crate) mod append;
 pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod backup;
+mod backup_owner;
 pub(crate) mod batch;
 pub(crate) mod bench;
 pub(crate) mod bug_report;
