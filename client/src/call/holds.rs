@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::transport::endpoints::Address;
 
 /// The holds that do not end by themselves.
-const LASTING: [&str; 3] = ["held", "standby", "switched"];
+const LASTING: [&str; 4] = ["held", "empty", "standby", "switched"];
 
 /// The refusals by holds that one call has received.
 #[derive(Default)]

@@ -1,8 +1,8 @@
 //! An operator declares that the cause of a problem is intended.
 
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{AcceptableProblem, Freshness};
-use millstream_streams::{ExpectationsSet, Reply};
+use millstream_node_replica::{AcceptableProblem, Freshness, HoldKind};
+use millstream_streams::{ClusterHold, ExpectationsSet, Reply, SetExpectations};
 
 use crate::{Admin, Caller, Error, Result, Unavailable};
 use millstream_node_service::audit::{Action, Effect};
@@ -15,26 +15,53 @@ impl Admin {
             return Err(ArchiveError::Invalid(problem.to_owned()).into());
         }
         self.replica.reads().barrier(Freshness::Linearizable).await?;
-        let Some(command) = self.replica.health().acceptance(problem).map_err(ArchiveError::Invalid)? else {
-            return Ok(false);
-        };
-        let detail = match problem {
-            AcceptableProblem::FewerVoters => format!("fewer-voters: {}", command.to.voters),
+        let name = match problem {
+            AcceptableProblem::FewerVoters => format!("fewer-voters: {}", self.replica.members().voters().len()),
             AcceptableProblem::NoArchive => "no-archive".to_owned(),
             AcceptableProblem::EmptyStart => "empty-start".to_owned(),
+            AcceptableProblem::NewAddress => "new-address".to_owned(),
+            AcceptableProblem::BothSites => "both-sites".to_owned(),
         };
-        let action = Action::administrative("cluster|accept", detail);
-        let committed = self.service.internal().execute_for_node(&command.into()).await;
-        if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
-            self.service.records().audit(caller, action.clone(), Effect::Unknown);
-        }
-        match committed?.outcome? {
-            Reply::ExpectationsSet(ExpectationsSet { is_set: true }) => {
-                self.service.records().audit(caller, action, Effect::Done(None))
+        let result = self.accept(problem).await;
+        let effect = match result {
+            Ok(true) => Effect::Done(None),
+            Err(Error::Unavailable(Unavailable::CommitUnknown(_))) => Effect::Unknown,
+            _ => return result,
+        };
+        self.service.records().audit(caller, Action::administrative("cluster|accept", name), effect);
+        result
+    }
+
+    async fn accept(&self, problem: AcceptableProblem) -> Result<bool> {
+        let health = self.replica.health();
+        let acceptance = || health.acceptance(problem).map_err(ArchiveError::Invalid);
+        match problem {
+            AcceptableProblem::NewAddress => Ok(self.archiver.accept_new_address().await?),
+            AcceptableProblem::BothSites => {
+                self.set_expectations(self.archiver.former_cluster().and_then(|id| health.overruling(id))).await
             }
-            // The record has changed meanwhile. The client repeats the call, which then sees that.
-            _ => return Err(Unavailable::NotReady.into()),
+            AcceptableProblem::EmptyStart if self.replica.hold() == Some(HoldKind::Empty) => {
+                // The leader is about to record the earlier clusters, which would then be a problem again.
+                if health.is_new() {
+                    return Err(Unavailable::NotReady.into());
+                }
+                self.set_expectations(acceptance()?).await?;
+                self.set_hold(Some(ClusterHold::Restored), None).await?;
+                Ok(true)
+            }
+            AcceptableProblem::EmptyStart | AcceptableProblem::FewerVoters | AcceptableProblem::NoArchive => {
+                self.set_expectations(acceptance()?).await
+            }
         }
-        Ok(true)
+    }
+
+    /// Returns false if there is no command.
+    pub(crate) async fn set_expectations(&self, command: Option<SetExpectations>) -> Result<bool> {
+        let Some(command) = command else { return Ok(false) };
+        match self.service.internal().execute_for_node(&command.into()).await?.outcome? {
+            Reply::ExpectationsSet(ExpectationsSet { is_set: true }) => Ok(true),
+            // The record has changed meanwhile. The client repeats the call, which then sees that.
+            _ => Err(Unavailable::NotReady.into()),
+        }
     }
 }

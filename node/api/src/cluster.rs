@@ -125,6 +125,8 @@ impl Api {
             pb::AcceptableProblem::FewerVoters => AcceptableProblem::FewerVoters,
             pb::AcceptableProblem::NoArchive => AcceptableProblem::NoArchive,
             pb::AcceptableProblem::EmptyStart => AcceptableProblem::EmptyStart,
+            pb::AcceptableProblem::NewAddress => AcceptableProblem::NewAddress,
+            pb::AcceptableProblem::BothSites => AcceptableProblem::BothSites,
             _ => return Err(ApiError::invalid("problem", "is not known").into()),
         };
         let (admin, caller) = (self.admin.clone(), caller.clone());

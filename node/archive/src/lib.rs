@@ -25,6 +25,6 @@ pub use log_reader::LogReader;
 pub use names::{BaseId, Folder, LogName, PartName};
 pub use point::{Point, Until, Window};
 pub use segments::{Tombstone, decode_segment, encode_segment, find_segment};
-pub use status::{Heartbeat, NodeName, NodeObject, ReleaseNotice, Writer};
+pub use status::{Addresses, Heartbeat, NodeName, NodeObject, ReleaseNotice, Writer};
 pub use store::Archive;
 pub use uptime::Uptime;

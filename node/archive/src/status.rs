@@ -46,12 +46,15 @@ pub struct Heartbeat {
     /// last log objects, in order.
     pub newest: Option<Vec<(LogName, u64)>>,
     pub uptime: Uptime,
-    /// The cluster has stopped its writes for a switch to its standby.
+    /// The cluster has stopped its writes, because its standby takes or has taken its place.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stopped: bool,
+    /// The clusters at other sites beside which an operator has let this one accept writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overruled: Vec<String>,
 }
 
-/// The sign of life of a released standby, in the archive that it has followed.
+/// Tells a cluster that its standby was released. It is in the folder of that cluster, at the locations of both.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseNotice {
     /// The cluster that it has become.
@@ -62,13 +65,26 @@ pub struct ReleaseNotice {
     pub log_index: u64,
     /// The time of the write, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
+    /// The notice counts however old it is. Those of version 0.7.0 do not, because its tests of a release have left them behind.
+    #[serde(default)]
+    pub is_lasting: bool,
 }
 
 /// What a node says about itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeObject {
     /// Its `--archive-window`, in milliseconds.
     pub window_ms: u64,
+    /// Version 0.7.0 writes none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Addresses>,
+}
+
+/// The advertised addresses of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Addresses {
+    pub peer: String,
+    pub client: String,
 }
 
 /// An object in the folder of the nodes.
@@ -162,8 +178,8 @@ impl Archive {
         self.get_json(Folder::Nodes, NodeName::Node(id)).await
     }
 
-    pub async fn put_node(&self, name: NodeName, node: NodeObject) -> Result<(), ArchiveError> {
-        self.put_json(Folder::Nodes, name, &node).await
+    pub async fn put_node(&self, name: NodeName, node: &NodeObject) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Nodes, name, node).await
     }
 
     async fn get_json<T: DeserializeOwned>(
@@ -202,6 +218,7 @@ mod tests {
                 newest: None,
                 uptime: Uptime::until(0),
                 is_stopped: false,
+                overruled: Vec::new(),
             };
             let archive = Archive::new(store.clone(), id);
             archive.register().await.expect("it succeeds");
@@ -218,9 +235,27 @@ mod tests {
         let heartbeat: Heartbeat = serde_json::from_str(text).expect("a heartbeat");
         assert_eq!(heartbeat.uptime.window_start_ms(15), 15);
         assert_eq!(serde_json::to_string(&heartbeat).expect("text"), text.replace([' ', '\n'], ""));
-        assert_eq!(serde_json::from_str(r#"{"window_ms":9}"#).ok(), Some(NodeObject { window_ms: 9 }));
-        let notice = ReleaseNotice { cluster_id: "b".into(), address: "b:1".into(), log_index: 5, unix_ms: 6 };
+        assert_eq!(serde_json::from_str(r#"{"window_ms":9}"#).ok(), Some(NodeObject { window_ms: 9, addresses: None }));
+        let notice = ReleaseNotice {
+            cluster_id: "b".into(),
+            address: "b:1".into(),
+            log_index: 5,
+            unix_ms: 6,
+            is_lasting: false,
+        };
         let text = r#"{"cluster_id":"b","address":"b:1","log_index":5,"unix_ms":6}"#;
         assert_eq!(serde_json::from_str(text).ok(), Some(notice));
+    }
+
+    #[test]
+    fn the_objects_of_version_0_8_stay_readable() {
+        let text = r#"{"writer":{"id":1,"address":"a:1","unix_ms":2},"replaces":null,"is_waiting":false,"is_idle":true,
+            "is_behind":false,"log_index":5,"newest":null,"uptime":{"clock_ms":90,"pauses":[]},"overruled":["b"]}"#;
+        assert_eq!(serde_json::from_str::<Heartbeat>(text).expect("a heartbeat").overruled, ["b"]);
+        let node = NodeObject { window_ms: 9, addresses: Some(Addresses { peer: "a:2".into(), client: "a:1".into() }) };
+        let text = r#"{"window_ms":9,"addresses":{"peer":"a:2","client":"a:1"}}"#;
+        assert_eq!(serde_json::from_str(text).ok(), Some(node));
+        let text = r#"{"cluster_id":"b","address":"b:1","log_index":5,"unix_ms":6,"is_lasting":true}"#;
+        assert!(serde_json::from_str::<ReleaseNotice>(text).expect("a notice").is_lasting);
     }
 }

@@ -10,14 +10,20 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millstream_node_archive::{Archive, ArchiveError, Bases, Point};
+use millstream_node_replica::Freshness;
 use millstream_objects::ObjectStore;
 use millstream_streams::limits::CLUSTER_ID_BYTES_MAX;
-use millstream_streams::{OtherCluster, State};
+use millstream_streams::{ClusterHold, OtherCluster, SetHold, State};
 
 use crate::handle::Archiver;
+use crate::progress::Subject;
 
 /// The longest wait for the clusters of a location, which may have been lost with its site.
 const LISTING_TIME: Duration = Duration::from_secs(5);
+/// The time between two looks at the state and the role of a node whose cluster is new. Its first write waits for that.
+const START_POLL: Duration = Duration::from_millis(20);
+/// The time limit of the first look at the other clusters.
+const START_TIME: Duration = Duration::from_secs(30);
 
 impl Archiver {
     /// Finds an archive among the locations in the flags of this node. The present archive is the result only if no other one matches,
@@ -50,8 +56,58 @@ impl Archiver {
     }
 }
 
-/// Looks for other clusters at the location of `archive`, until the future is dropped. After the loss of all disks, the nodes form a new
-/// cluster, which would otherwise look healthy. A restored cluster has not begun empty.
+/// Lets a new cluster accept writes once its leader has found no earlier cluster in the archive, and holds it otherwise. After the loss
+/// of all disks, the nodes form a new cluster, which clients would take for the old one. A cluster with data never waits for the store.
+pub(crate) fn check_start(archiver: &Archiver) {
+    let is_due =
+        |archiver: &Archiver| archiver.replica.standby().awaits_start_check() && archiver.replica.health().is_new();
+    if !is_due(archiver) {
+        return archiver.replica.standby().end_start_check();
+    }
+    archiver.spawn_until_stopping(|archiver| async move {
+        while is_due(&archiver) {
+            let Some(archive) = archiver.archive().filter(|_| archiver.replica.leader().leads_for().is_some()) else {
+                archiver.progress.report(Subject::FirstStart, None);
+                tokio::time::sleep(START_POLL).await;
+                continue;
+            };
+            let result = hold_if_preceded(&archiver, &archive).await;
+            let failure = "this new cluster accepts no writes until it can look for an earlier one in its archive";
+            archiver.progress.report_result(Subject::FirstStart, failure, &result);
+            match result {
+                Ok(true) => break,
+                Ok(false) => tokio::time::sleep(START_POLL).await,
+                Err(_) => tokio::time::sleep(archiver.config().archive.interval).await,
+            }
+        }
+        archiver.progress.report(Subject::FirstStart, None);
+        archiver.replica.standby().end_start_check();
+        archiver.replica.health().record_observations().await;
+    });
+}
+
+/// Returns false if this node could not act as the leader.
+async fn hold_if_preceded(archiver: &Archiver, archive: &Archive) -> Result<bool, ArchiveError> {
+    let replica = &archiver.replica;
+    // Any cluster can look new while it replays the start of its log.
+    if replica.reads().barrier(Freshness::Linearizable).await.is_err() || !replica.health().is_new() {
+        return Ok(false);
+    }
+    let late = |_| ArchiveError::Unavailable(format!("{} does not answer", archive.location()));
+    tokio::time::timeout(START_TIME, find_other_clusters(archiver, archive)).await.map_err(late)??;
+    if !replica.health().has_empty_start() {
+        return Ok(true);
+    }
+    // Another node may have led during the search.
+    if replica.health().is_new() {
+        let hold = SetHold { expected: None, hold: Some(ClusterHold::Restored) };
+        let _ = replica.writes().propose(None, hold.into()).await;
+    }
+    Ok(replica.hold().is_some())
+}
+
+/// Looks for other clusters at the location of `archive`, until the future is dropped. A cluster with data may have got that location
+/// later, or a file system may have been mounted late. A restored cluster has not begun empty.
 pub(crate) async fn watch_other_clusters(archiver: &Archiver, archive: &Archive) -> Infallible {
     let options = &archiver.config().archive;
     while !archiver.replica.with_state(State::is_restored) {

@@ -3,7 +3,8 @@
 //!
 //! The leader uploads the applied log ([`upload`]) and the bases ([`base`]), and deletes what has left the window
 //! ([`maintain`]). [`tasks`] runs them, and [`progress`] has what each node knows about them. Nothing in the path of a write waits
-//! for any of this. [`sharing`] checks that all nodes have the same archive, and [`ownership`] that no copy of the cluster has it.
+//! for any of this. [`sharing`] checks that all nodes have the same archive, and [`moved`] and [`ownership`] that no copy of the
+//! cluster has it.
 //!
 //! [`replay`] rebuilds an earlier state, for [`restore`], [`verify`] and [`history`]. A [`standby`] applies the archive continuously,
 //! and watches its [`source`]. [`sites`] lets it take the place of the cluster.
@@ -18,6 +19,7 @@ mod handle;
 mod history;
 mod lifecycle;
 mod maintain;
+mod moved;
 mod ownership;
 mod progress;
 mod replay;

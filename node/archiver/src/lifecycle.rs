@@ -4,9 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_archive::ArchiveError;
 use millstream_node_config::Config;
 use millstream_node_replica::{
-    ArchiveStatus, ArchivedIndex, ArchiverCalls, HoldKind, Locations, Replica, ReplicaParts, StartError,
+    ArchiveStatus, ArchivedIndex, ArchiverCalls, HoldKind, Locations, Replica, ReplicaParts, StartError, is_planned,
 };
 use millstream_node_storage::DataDir;
 use millstream_node_world::World;
@@ -15,19 +16,21 @@ use millstream_streams::State;
 use tokio::sync::watch;
 
 use crate::handle::{Archiver, Shared};
+use crate::progress::Subject;
 use crate::segments::cache::SegmentCache;
 use crate::segments::{offload, repair};
 use crate::sites::record::Record;
-use crate::sites::{hold_file, other, presence, release, switch};
-use crate::{restore_at_start, standby, tasks};
+use crate::sites::{hold_file, other, presence, release, replaced, switch};
+use crate::{earlier, restore_at_start, standby, tasks, upload};
 
-/// How long a stopping leader waits for the archive. After a start, its first upload takes 4 s.
+/// How long a stopping node waits for the archive. After a start, the first upload of a leader takes 4 s.
 const FLUSH_MAX: Duration = Duration::from_secs(5);
 
 impl Archiver {
     /// Starts a replica as a member of its cluster or as a standby, and the tasks for that role.
     pub async fn start(parts: ReplicaParts) -> Result<Self, StartError> {
         let record = Record::load(&parts.world, &parts.data_dir).map_err(|error| StartError::Store(error.into()))?;
+        let successors = replaced::find_at_start(&parts, &record).await;
         let shared = Arc::new(Shared {
             progress: Default::default(),
             segments: Arc::new(SegmentCache::new(parts.config.archive.cache_bytes)),
@@ -45,6 +48,8 @@ impl Archiver {
             release::complete_release(&archiver);
             presence::watch_other_nodes(&archiver);
         } else {
+            replaced::hold_when_replaced(&archiver, successors);
+            earlier::check_start(&archiver);
             tasks::run_archive(&archiver);
             offload::offload_segments(&archiver);
             restore_at_start::release_when_formed(&archiver);
@@ -56,12 +61,26 @@ impl Archiver {
         Ok(archiver)
     }
 
-    /// [Stops the replica](Replica::shutdown). A leader first uploads its log, because no other node may be left to do that.
+    /// [Stops the replica](Replica::shutdown), and uploads the rest of its log, because no other node may be left to do that.
     pub async fn shutdown(&self) -> io::Result<()> {
-        if self.replica.hold().is_none() && self.archive().is_some() && self.replica.leader().leads_for().is_some() {
+        // A node that has failed may have a damaged log.
+        let archive = self.archive().filter(|_| self.replica.hold().is_none() && self.replica.is_ready());
+        let Some(archive) = archive else { return self.replica.shutdown().await };
+        // Only a running leader can find out that the archive belongs to its cluster.
+        let may_find_out =
+            self.progress.problem(Subject::Copy).is_none() && !self.replica.standby().awaits_start_check();
+        if self.progress.index() == 0 && may_find_out && self.replica.leader().leads_for().is_some() {
             self.flush_archive(FLUSH_MAX).await;
         }
-        self.replica.shutdown().await
+        let stopped = self.replica.shutdown().await;
+        if (1..self.complete_index()).contains(&self.progress.index()) {
+            let uploaded = tokio::time::timeout(FLUSH_MAX, upload::upload_rest(self, &archive)).await;
+            let late = |_| Err(ArchiveError::Unavailable("the upload takes too long".to_owned()));
+            if let Err(error) = uploaded.unwrap_or_else(late) {
+                tracing::warn!(%error, "the archive may lack the last writes until a leader uploads them");
+            }
+        }
+        stopped
     }
 }
 
@@ -89,7 +108,7 @@ impl ArchiverCalls for Calls {
         let hold = read_hold(world, config, data_dir, is_empty && record.chosen.is_none());
         let hold = hold.map_err(|error| StartError::Store(error.into()))?;
         // A cluster that has switched accepts no writes, and becomes the standby when it finds its successor.
-        if hold != Some(HoldKind::Standby) && state.switch().is_none() {
+        if hold != Some(HoldKind::Standby) && !state.switch().is_some_and(is_planned) {
             check_standby_flag(world, config, data_dir, &record, state.is_restored())?;
         }
         Ok(hold)
@@ -105,7 +124,7 @@ impl ArchiverCalls for Calls {
             facts.standby_nodes = replica.config().other_initial_members().count() as u32 + 1;
             facts.missing_standby_nodes.clone_from(&archiver.missing_nodes.lock());
         } else {
-            facts.former_cluster_id = archiver.record().chosen.map(|it| it.source_id).unwrap_or_default();
+            facts.former_cluster_id = archiver.former_cluster().unwrap_or_default();
         }
     }
 
@@ -134,8 +153,8 @@ fn read_hold(world: &World, config: &Config, data_dir: &DataDir, is_empty: bool)
 /// Refuses `--standby-of` for a node with its own data, unless the node was that standby. Otherwise a site that should follow its
 /// successor would accept writes on outdated data.
 ///
-/// With the flags of its release, a node starts even if a successor exists: that may be a test, which must not stop this site. Only a
-/// changed flag shows that the operator wants a standby.
+/// With the flags of its release, a node starts even if a successor exists, which [holds](replaced) it. Only a changed flag shows that
+/// the operator wants a standby.
 fn check_standby_flag(
     world: &World,
     config: &Config,

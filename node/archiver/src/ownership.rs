@@ -37,7 +37,7 @@ const NEWEST_MAX: usize = 16;
 /// The deletions that follow one proof.
 const DELETIONS_MAX: usize = 1_000;
 
-const SEE: &str = "see \"A copy of the cluster\" in docs/operations/archive.md";
+pub(crate) const SEE: &str = "see \"A copy of the cluster\" in docs/operations/archive.md";
 
 /// Why a leader does not continue.
 pub(crate) enum Interruption {
@@ -213,17 +213,13 @@ impl<'a> Ownership<'a> {
             newest: announces.then(|| known.newest.iter().copied().collect()),
             uptime: uptime.clone(),
             is_stopped: self.archiver.replica.hold().is_some(),
+            overruled: self.archiver.replica.health().overruled_clusters(),
         };
         let content = |it: &Heartbeat| {
-            (it.is_waiting, it.is_idle, it.is_behind, it.is_stopped, it.newest.as_ref().map(|_| it.log_index))
+            let flags = (it.is_waiting, it.is_idle, it.is_behind, it.is_stopped);
+            (flags, it.overruled.len(), it.newest.as_ref().map(|_| it.log_index))
         };
-        // A released standby needs a new heartbeat to see that this cluster still runs.
-        let is_watched = progress.problem(Subject::ReleasedStandby).is_some();
-        let interval = options.heartbeat_interval().min(if is_watched {
-            IDLE_INTERVALS * options.interval
-        } else {
-            Duration::MAX
-        });
+        let interval = options.heartbeat_interval();
         let is_current =
             |(written, at): &(Heartbeat, Instant)| content(written) == content(&heartbeat) && at.elapsed() < interval;
         if !known.written.as_ref().is_some_and(is_current) {

@@ -37,7 +37,7 @@ pub(crate) enum Subject {
     Successor,
     Release,
     FirstSite,
-    ReleasedStandby,
+    FirstStart,
     Offload,
     Segments,
     FutureArchive,
@@ -62,6 +62,8 @@ pub(crate) struct Progress {
     /// A base is due, whatever the archive has.
     pub(crate) needs_base: AtomicBool,
     writer: Mutex<Option<u64>>,
+    /// The last such id, also after this node has lost its leadership.
+    pub(crate) last_writer: Mutex<Option<u64>>,
     /// When this process has first compared its window with the one that the node had before.
     pub(crate) window_compared: OnceLock<Instant>,
     /// The segments that this node has found missing or damaged when it read them, with the error.
@@ -85,6 +87,9 @@ impl Progress {
 
     pub(crate) fn set_writer(&self, id: Option<u64>) {
         *self.writer.lock() = id;
+        if id.is_some() {
+            *self.last_writer.lock() = id;
+        }
     }
 
     /// Starts all checks of the archive before their time.
@@ -152,6 +157,7 @@ impl Progress {
             matches!(
                 subject,
                 Subject::FirstSite
+                    | Subject::FirstStart
                     | Subject::Emptied
                     | Subject::Sharing
                     | Subject::Window

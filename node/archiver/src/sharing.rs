@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_node_archive::{Archive, ArchiveError, Folder, NodeName, NodeObject, find_segment};
+use millstream_node_archive::{Addresses, Archive, ArchiveError, Folder, NodeName, NodeObject, find_segment};
 use millstream_node_types::NodeId;
 use millstream_streams::mutant;
 use millstream_text::duration;
@@ -71,13 +71,13 @@ async fn register(archiver: &Archiver, archive: &Archive) -> Result<BTreeSet<Nod
         && !mutant!(EmptiedArchiveTrusted)
     {
         // Before the object of the node, with which the leader could offload again.
-        archive.put_node(NodeName::Emptied, object).await?;
+        archive.put_node(NodeName::Emptied, &object).await?;
         nodes.insert(NodeName::Emptied);
     }
     // A flag that was forgotten must not delete the history before an operator has seen the report.
     let delay = archiver.config().archive.base_interval();
     let left = delay.saturating_sub(archiver.progress.window_compared.get_or_init(Instant::now).elapsed());
-    let mut earlier = stored.filter(|stored| object.window_ms < stored.window_ms && !left.is_zero());
+    let mut earlier = stored.as_ref().filter(|stored| object.window_ms < stored.window_ms && !left.is_zero());
     if earlier.is_some() {
         // The window of the other members is a correction, and no mistake.
         let others = windows_ms(archiver, archive).await?.into_iter().filter(|(other, _)| *other != id);
@@ -88,8 +88,9 @@ async fn register(archiver: &Archiver, archive: &Archive) -> Result<BTreeSet<Nod
         format!("node {id} had --archive-window {before}, and now has {now}; the shorter window applies {delay} after its start")
     });
     archiver.progress.report(Subject::Window, problem);
-    if stored != Some(object) && earlier.is_none() {
-        archive.put_node(NodeName::Node(id), object).await?;
+    let object = NodeObject { window_ms: earlier.unwrap_or(&object).window_ms, ..object };
+    if stored.as_ref() != Some(&object) {
+        archive.put_node(NodeName::Node(id), &object).await?;
     }
     if !was_here && !nodes.contains(&NodeName::Emptied) {
         locations.archive = Some(archive.location().to_owned());
@@ -111,8 +112,12 @@ async fn lacks_first_segment(archiver: &Archiver, archive: &Archive) -> Result<b
     }
 }
 
-fn own_object(archiver: &Archiver) -> NodeObject {
-    NodeObject { window_ms: archiver.config().archive.window.as_millis().try_into().unwrap_or(u64::MAX) }
+pub(crate) fn own_object(archiver: &Archiver) -> NodeObject {
+    let config = archiver.config();
+    NodeObject {
+        window_ms: config.archive.window.as_millis().try_into().unwrap_or(u64::MAX),
+        addresses: Some(Addresses { peer: config.peer_advertise.clone(), client: config.advertise.clone() }),
+    }
 }
 
 /// The window of each member, also of one that is down; `None` if the archive does not have it.

@@ -193,6 +193,7 @@ pub(crate) async fn watch_former_source(archiver: &Archiver, cluster_id: &str) -
         let since_ms = archiver.world().clock.wall_ms().saturating_sub(options.silence_max().as_millis() as u64);
         // That location may have been lost with its site.
         let newer = archive.newer_cluster(applied, since_ms).await.ok().flatten();
+        let newer = newer.filter(|id| !archiver.replica.health().overruled_clusters().contains(id));
         let problem = newer.filter(|_| archiver.replica.hold().is_none()).map(|id| {
             format!(
                 "both sites may accept writes: this cluster does not follow the newer cluster {id} at {}. If that one is a test, stop \

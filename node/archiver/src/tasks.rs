@@ -10,13 +10,13 @@ use millstream_node_world::spawn;
 
 use super::earlier::watch_other_clusters;
 use super::maintain::maintain;
+use super::moved::wait_until_known;
 use super::ownership::Ownership;
 use super::progress::Subject;
 use super::replay::{OnProgress, Replayer};
 use super::segments::copies;
 use super::segments::sweep::sweep_segments;
 use super::sharing::watch_sharing;
-use super::sites::other::watch_released_standby;
 use super::source::watch_former_source;
 use super::upload::Uploader;
 use crate::handle::Archiver;
@@ -34,7 +34,9 @@ pub(crate) fn run_archive(archiver: &Archiver) {
         while archiver.replica.is_ready() {
             let leadership = archiver.replica.leader().current();
             // A held node may be a trial that is never released.
-            let archive = || archiver.archive().filter(|_| !archiver.replica.standby().is_clock_stopped());
+            let standby = archiver.replica.standby();
+            let archive =
+                || archiver.archive().filter(|_| !standby.awaits_start_check() && !standby.is_clock_stopped());
             let had_archive = archive().is_some();
             let changed = async {
                 while archiver.replica.is_ready()
@@ -51,26 +53,30 @@ pub(crate) fn run_archive(archiver: &Archiver) {
                     .await;
                 }
             };
-            match (&leadership, archive()) {
-                (&Leadership::Leader { term }, Some(archive)) => tokio::select! {
+            match archive() {
+                Some(archive) => tokio::select! {
                     biased;
                     () = changed => {}
-                    () = lead(&archiver, &archive, term).boxed() => {}
-                    never = watch_other_clusters(&archiver, &archive).boxed() => match never {},
+                    () = use_archive(&archiver, &archive, &leadership).boxed() => {}
                     never = watch_former_source(&archiver, archive.cluster_id()).boxed() => match never {},
-                    () = watch_sharing(&archiver, &archive).boxed() => {}
                 },
-                (_, Some(archive)) => tokio::select! {
-                    biased;
-                    () = changed => {}
-                    never = watch_former_source(&archiver, archive.cluster_id()).boxed() => match never {},
-                    () = watch_sharing(&archiver, &archive).boxed() => {}
-                },
-                (_, None) => changed.await,
+                None => changed.await,
             }
             archiver.progress.forget_problems();
         }
     });
+}
+
+/// Does the work of a node with this role, until the future is dropped.
+async fn use_archive(archiver: &Archiver, archive: &Archive, leadership: &Leadership) {
+    wait_until_known(archiver, archive).await;
+    let &Leadership::Leader { term } = leadership else { return watch_sharing(archiver, archive).await };
+    tokio::select! {
+        biased;
+        () = lead(archiver, archive, term).boxed() => {}
+        never = watch_other_clusters(archiver, archive).boxed() => match never {},
+        () = watch_sharing(archiver, archive).boxed() => {}
+    }
 }
 
 /// Does the work of the leader of `term`, until the future is dropped.
@@ -91,7 +97,6 @@ async fn lead(archiver: &Archiver, archive: &Archive, term: u64) {
             biased;
             evidence = ownership.keep().boxed() => evidence,
             evidence = uploader.run().boxed() => evidence,
-            never = watch_released_standby(archiver, archive).boxed() => match never {},
             never = maintain(&ownership).boxed() => match never {},
             never = sweep_segments(&ownership).boxed() => match never {},
         },

@@ -15,7 +15,8 @@ use crate::handle::Archiver;
 const COMPARED_MAX: usize = 8;
 
 pub(crate) struct Uploader<'a> {
-    ownership: &'a Ownership<'a>,
+    /// `None` for the last upload of a node that has stopped.
+    ownership: Option<&'a Ownership<'a>>,
     archiver: &'a Archiver,
     archive: &'a Archive,
     /// The first index that the archive lacks. `None` until the archive was listed.
@@ -26,11 +27,34 @@ pub(crate) struct Uploader<'a> {
     checked: Instant,
 }
 
+/// Uploads what a node has applied and the archive lacks, when the node answers nobody any more.
+///
+/// The other nodes may be stopping too, so this cannot wait for a leader or a majority. It need not: applied entries are equal on all
+/// nodes, and objects may overlap. A leader of this cluster must have found before that the archive is its own.
+pub(crate) async fn upload_rest(archiver: &Archiver, archive: &Archive) -> Result<(), ArchiveError> {
+    let Some(heartbeat) = archive.heartbeat().await? else {
+        return Err(ArchiveError::Invalid(format!("no leader writes to {}", archive.location())));
+    };
+    let was_writer = Some(heartbeat.writer.id) == *archiver.progress.last_writer.lock();
+    if !was_writer && archive.conflict().await?.is_some() {
+        return Err(ArchiveError::Invalid("a copy of this cluster also uses the archive".to_owned()));
+    }
+    match Uploader::new(None, archiver, archive).upload_applied().await {
+        Ok(()) => Ok(()),
+        Err(Interruption::Failed(error)) => Err(error),
+        Err(Interruption::Conflict(evidence)) => Err(ArchiveError::Invalid(evidence)),
+    }
+}
+
 impl<'a> Uploader<'a> {
+    fn new(ownership: Option<&'a Ownership<'a>>, archiver: &'a Archiver, archive: &'a Archive) -> Self {
+        Self { ownership, archiver, archive, next: None, last: None, checked: Instant::now() }
+    }
+
     /// Waits until the archive belongs to this leader. Fails with the evidence if it belongs to a copy of the cluster.
     pub(crate) async fn start(ownership: &'a Ownership<'a>) -> Result<Self, String> {
         let (archiver, archive) = (ownership.archiver, ownership.archive);
-        let mut uploader = Self { ownership, archiver, archive, next: None, last: None, checked: Instant::now() };
+        let mut uploader = Self::new(Some(ownership), archiver, archive);
         loop {
             let result = uploader.next_index().await;
             if uploader.report(result.map(drop))? {
@@ -76,6 +100,10 @@ impl<'a> Uploader<'a> {
         while next <= end {
             let first = next.max(*archiver.replica.storage().log_indexes().start());
             let proposals = self.read(first, end).await?;
+            if self.ownership.is_none() && (next < first || proposals.is_empty()) {
+                // Another node may still have the entries, so only a leader gives them up.
+                return Err(ArchiveError::local(format!("this node no longer has the log at index {next}")).into());
+            }
             if proposals.is_empty() {
                 self.skip_to(next, first);
                 return Ok(());
@@ -92,7 +120,9 @@ impl<'a> Uploader<'a> {
                 self.next = Some(name.last + 1);
             }
             self.archive.put(Folder::Log, name, bytes).await?;
-            self.ownership.announce(name, length).await;
+            if let Some(ownership) = self.ownership {
+                ownership.announce(name, length).await;
+            }
             self.skip_to(next, first);
             next = name.last + 1;
             (self.next, self.last) = (Some(next), Some(name));
@@ -147,8 +177,8 @@ impl<'a> Uploader<'a> {
                 break;
             }
         }
-        if self.next.is_none() {
-            self.ownership.acquire().await?;
+        if let (None, Some(ownership)) = (self.next, self.ownership) {
+            ownership.acquire().await?;
         }
         let archived = newest_first().next().map(|name| name.last).max(known).filter(|_| !mutant!(NewLeaderSkipsLog));
         let next = *self.next.get_or_insert(archived.map_or(applied, |index| index + 1));
@@ -164,11 +194,16 @@ impl<'a> Uploader<'a> {
         let first = name.first.max(*self.archiver.replica.storage().log_indexes().start());
         let own = self.read(first, name.last).await?;
         let is_equal = object.entries_from(first).zip(&own).all(|((_, archived), own)| archived == own);
-        if is_equal && name.last <= *self.archiver.replica.storage().log_indexes().end() || mutant!(CopyNotNoticed) {
+        // A node that has stopped may be behind its leader.
+        let may_have_all =
+            self.ownership.is_none() || name.last <= *self.archiver.replica.storage().log_indexes().end();
+        if is_equal && may_have_all || mutant!(CopyNotNoticed) {
             return Ok(object.proposals.iter().any(|proposal| !proposal.is_empty()));
         }
         // The object may also be that of the next leader of this cluster.
-        self.ownership.confirm().await?;
+        if let Some(ownership) = self.ownership {
+            ownership.confirm().await?;
+        }
         Err(Interruption::Conflict(format!("{} is not of this cluster's log", self.archive.path(Folder::Log, name))))
     }
 }

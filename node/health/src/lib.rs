@@ -22,6 +22,10 @@ const REQUEST_KEY_PERCENT_MAX: u128 = 70;
 /// From this share of one of its limits on, a quota has a warning.
 pub const QUOTA_PERCENT_MAX: u64 = 80;
 
+const NO_CLUSTER: &str = "no node that answers has a cluster; a new one forms only when all initial members run. If this is not \
+                          the first start, these nodes lack their data directories: empty no other one, and see \"Recovery from a lost \
+                          majority\" in docs/operations/backup.md";
+
 const CLOCKS: &str = "see docs/operations/clocks.md";
 
 /// What a problem is about.
@@ -88,7 +92,7 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
     for (kind, _) in Kind::ALL {
         let texts = match kind {
             Kind::Leader if cluster.leader_id.is_none() && cluster.members.is_empty() && !facts.is_empty() => {
-                vec!["no node that answers has a cluster; a new one forms only when all initial members run".to_owned()]
+                vec![NO_CLUSTER.to_owned()]
             }
             Kind::Leader => only_if(cluster.leader_id.is_none(), "no node that answers knows a leader"),
             Kind::Writes => Vec::from_iter(cluster.refused_writes()),

@@ -43,4 +43,8 @@ pub(crate) struct Observations {
     pub(crate) was_used: AtomicBool,
     /// The other clusters that it has found beside the archive since that start.
     pub(crate) other_clusters: Mutex<Vec<OtherCluster>>,
+    /// Its cluster is not new, or is known to have no predecessor in the archive, or is held for that reason.
+    pub(crate) is_start_checked: AtomicBool,
+    /// It has found that another site has replaced its cluster.
+    pub(crate) is_replaced: AtomicBool,
 }

@@ -2,6 +2,8 @@
 //!
 //! The leader records in the [`Expectations`] of the cluster what it observes. While the cluster is held, it cannot, so each
 //! node judges by the record together with its own observations.
+//!
+//! The record also has the *overruled* clusters: other sites beside which an operator has let this one accept writes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,10 +12,11 @@ use std::time::Duration;
 
 use millstream_node_types::NodeId;
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{Expectations, OtherCluster, SetExpectations};
+use millstream_streams::{Expectations, OtherCluster, SetExpectations, State};
 use millstream_text::time::{self, Zone};
 
 use super::handle::{Health, Replica};
+use super::hold::HoldKind;
 use super::locations::Locations;
 
 /// The time between two comparisons of the record with the leader's observations.
@@ -33,6 +36,10 @@ pub enum AcceptableProblem {
     NoArchive,
     /// It began empty beside the archive of an earlier cluster.
     EmptyStart,
+    /// It has other addresses than the cluster that has written its archive.
+    NewAddress,
+    /// It was the standby of a cluster that also accepts writes.
+    BothSites,
 }
 
 /// Records the observations of this node while it leads.
@@ -58,11 +65,27 @@ fn voters_to_keep(voters: u32) -> u32 {
     if voters < 3 { 0 } else { (voters - 1) / 2 * 2 + 1 }
 }
 
+fn has_no_keys(state: &State) -> bool {
+    (0..DATABASES).all(|db| state.key_count(db) == 0)
+}
+
+fn overruled(expectations: &Expectations) -> impl Iterator<Item = &String> {
+    expectations.other_clusters.iter().filter(|other| other.location.is_empty()).map(|other| &other.cluster_id)
+}
+
+fn overrule(expectations: &mut Expectations, cluster_id: String) {
+    if overruled(expectations).all(|id| *id != cluster_id) {
+        let other = OtherCluster { cluster_id, location: String::new(), unix_ms: 0, is_missed: false };
+        expectations.other_clusters.push(other);
+    }
+}
+
 impl Health<'_> {
     /// The record in the state, and the same with the observations of this node.
     pub(crate) fn expectations(self) -> (Expectations, Expectations) {
         let shared = &self.replica.inner.shared;
-        let recorded = self.replica.with_state(|state| state.expectations().clone());
+        let (recorded, successor) =
+            self.replica.with_state(|state| (state.expectations().clone(), shared.hold.overruled(state)));
         let mut observed = recorded.clone();
         observed.voters = recorded.voters.max(voters_to_keep(self.replica.members().voters().len() as u32));
         // Earlier versions have no record, and the flag may have been lost with the upgrade, or be missing on a released standby.
@@ -73,12 +96,39 @@ impl Health<'_> {
         let known: BTreeSet<_> = recorded.other_clusters.iter().map(|other| &other.cluster_id).collect();
         let found = shared.archive.other_clusters.lock().clone();
         observed.other_clusters.extend(found.into_iter().filter(|other| !known.contains(&other.cluster_id)));
+        if let Some(cluster_id) = successor {
+            overrule(&mut observed, cluster_id);
+        }
         (recorded, observed)
     }
 
+    /// Whether the cluster has neither data nor a record of an archive, as at its first start and after the loss of all disks.
+    pub fn is_new(self) -> bool {
+        self.replica.with_state(|state| {
+            !state.is_restored() && state.expectations().has_archive.is_none() && has_no_keys(state)
+        })
+    }
+
+    /// The ids of the other sites beside which an operator has let this cluster accept writes.
+    pub fn overruled_clusters(self) -> Vec<String> {
+        overruled(&self.expectations().1).cloned().collect()
+    }
+
+    /// The command that adds a cluster to [those](Self::overruled_clusters); `None` if the record has it. The state must be current.
+    pub fn overruling(self, cluster_id: String) -> Option<SetExpectations> {
+        let from = self.replica.with_state(|state| state.expectations().clone());
+        let mut to = from.clone();
+        overrule(&mut to, cluster_id);
+        (to != from).then(|| SetExpectations { from: from.into(), to: to.into() })
+    }
+
     /// Brings the record up to date if this node leads and can. The next call repeats what fails.
-    pub(crate) async fn record_observations(self) {
-        if self.replica.leader().leads_for().is_none() || self.replica.hold().is_some() {
+    pub async fn record_observations(self) {
+        // With a record of its archive, a cluster no longer counts as new.
+        if self.replica.leader().leads_for().is_none()
+            || self.replica.standby().awaits_start_check()
+            || self.replica.hold().is_some_and(|kind| kind != HoldKind::Empty)
+        {
             return;
         }
         let (from, to) = self.expectations();
@@ -108,17 +158,23 @@ impl Health<'_> {
     fn describe_empty_start(self, others: &[OtherCluster]) -> Option<String> {
         let mut missed: Vec<_> = others.iter().filter(|other| other.is_missed).collect();
         missed.sort_by_key(|other| Reverse(other.unix_ms));
-        let location = &missed.first()?.location;
+        let is_held = self.replica.hold() == Some(HoldKind::Empty);
+        let Some(OtherCluster { location, .. }) = missed.first() else {
+            // Until the leader has recorded what it has found.
+            return is_held
+                .then(|| "this cluster accepts no writes until `millstream cluster accept empty-start`".to_owned());
+        };
         let name =
             |it: &&OtherCluster| format!("cluster {} up to {}", it.cluster_id, time::format(it.unix_ms, Zone::Utc));
         let mut names: Vec<_> = missed.iter().take(NAMED_MAX).map(name).collect();
         names.extend((NAMED_MAX < missed.len()).then(|| format!("{} more", missed.len() - NAMED_MAX)));
-        let (verb, loss) = match self.replica.with_state(|state| (0..DATABASES).all(|db| state.key_count(db) == 0)) {
+        let (condition, loss) = match self.replica.with_state(has_no_keys) {
+            true if is_held => ("accepts no writes: it is", ""),
             true => ("is", ""),
             false => ("began", " in place of the present keys"),
         };
         Some(format!(
-            "this cluster {verb} empty, but {location} has the archive of {}; if that cluster still runs, leave its nodes as \
+            "this cluster {condition} empty, but {location} has the archive of {}; if that cluster still runs, leave its nodes as \
              they are, and check whether this node lacks --join; otherwise, to get that data back{loss}, start all nodes with empty \
              data directories, --restore latest and --source-cluster ID, or run `millstream cluster accept empty-start` if the new \
              start is intended",
@@ -168,6 +224,8 @@ impl Health<'_> {
                 to.has_archive = to.has_archive.map(|_| false);
             }
             AcceptableProblem::EmptyStart => to.other_clusters.iter_mut().for_each(|other| other.is_missed = false),
+            // Only the archiver knows these.
+            AcceptableProblem::NewAddress | AcceptableProblem::BothSites => {}
         }
         Ok((to != observed).then(|| SetExpectations { from: from.into(), to: to.into() }))
     }

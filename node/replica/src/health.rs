@@ -34,6 +34,10 @@ pub enum Unhealthy {
     Behind,
     #[error("the restored cluster waits for its members")]
     Forming,
+    #[error("the cluster began empty beside the archive of an earlier one; see `millstream cluster health`")]
+    EmptyStart,
+    #[error("the leader is checking in the archive whether another cluster has the data")]
+    Checking,
 }
 
 impl Health<'_> {
@@ -61,6 +65,8 @@ impl Health<'_> {
             leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
             Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),
             _ if self.replica.hold() == Some(HoldKind::Forming) => Err(Unhealthy::Forming),
+            _ if self.replica.hold() == Some(HoldKind::Empty) => Err(Unhealthy::EmptyStart),
+            Leadership::Leader { .. } if self.replica.standby().may_become_held() => Err(Unhealthy::Checking),
             _ => Ok(()),
         }
     }

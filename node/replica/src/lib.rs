@@ -53,7 +53,7 @@ pub use archive::{ArchiveStatus, ArchivedIndex};
 pub use expectations::AcceptableProblem;
 pub use handle::{ArchiverCalls, Health, Leader, Members, Reads, Remote, Replica, Standby, Storage, Time, Writes};
 pub use health::Unhealthy;
-pub use hold::HoldKind;
+pub use hold::{HoldKind, is_planned};
 pub use integrity::digests::Comparison;
 pub use integrity::inspect;
 pub use integrity::scrub::ScrubStatus;

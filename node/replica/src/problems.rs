@@ -129,7 +129,9 @@ impl Health<'_> {
         facts.clock_offset_ms = status.clock_offset_ms;
         facts.cluster_time_offset_ms = status.cluster_time_offset_ms;
         facts.archive_problems = status.archive.as_ref().map(|archive| archive.problems.clone()).unwrap_or_default();
-        facts.archive_problems.extend(status.hold.and_then(HoldKind::problem).map(str::to_owned));
+        facts
+            .archive_problems
+            .extend(status.hold.and_then(|kind| self.replica.with_state(|state| kind.problem(state))));
         // A standby is meant to stay one.
         facts.held = status.hold == Some(HoldKind::Held);
         facts.reached_members = ids().filter(|id| reach.is_reached(*id)).collect();

@@ -3,11 +3,13 @@
 //! To openraft a standby is a learner without members. The archiver takes the place of its leader: it passes a base as a snapshot, and
 //! the archived entries as committed ones. So checkpoints, restarts and blocking reads work as on any node.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use millstream_node_storage::{DataDir, NextGeneration, StateStore, StoreError};
 use millstream_node_types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, Vote};
 use millstream_node_world::World;
-use millstream_streams::State;
+use millstream_streams::{ClusterHold, Command, State};
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 
@@ -59,6 +61,41 @@ impl Standby<'_> {
     /// Returns true if the clock stands still, and nothing is archived.
     pub fn is_clock_stopped(self) -> bool {
         self.replica.inner.shared.hold.stops_clock()
+    }
+
+    /// Whether this node has yet to learn that its cluster is no empty start beside the archive of an earlier one.
+    pub fn awaits_start_check(self) -> bool {
+        let shared = &self.replica.inner.shared;
+        shared.config.archive.store.is_some()
+            && !shared.archive.is_start_checked.load(Ordering::Acquire)
+            && !shared.hold.is_standby()
+    }
+
+    /// Ends [that wait](Self::awaits_start_check).
+    pub fn end_start_check(self) {
+        self.replica.inner.shared.archive.is_start_checked.store(true, Ordering::Release);
+    }
+
+    /// Sets whether this node knows that another site has replaced its cluster.
+    pub fn set_replaced(self, is_replaced: bool) {
+        self.replica.inner.shared.archive.is_replaced.store(is_replaced, Ordering::Release);
+    }
+
+    /// Returns true while the archiver may be about to hold the cluster.
+    pub(crate) fn may_become_held(self) -> bool {
+        let is_replaced = self.replica.inner.shared.archive.is_replaced.load(Ordering::Acquire);
+        (is_replaced || self.awaits_start_check()) && self.replica.hold().is_none()
+    }
+
+    /// Returns true if a command must wait for that decision. An operator must still be able to log in.
+    pub(crate) fn delays(self, command: &Command) -> bool {
+        if !self.may_become_held() {
+            return false;
+        }
+        match command {
+            Command::CreateCluster(_) | Command::FinishUpgrade(_) | Command::ChangeUsers(_) => false,
+            _ => command.needs_permission() || !command.passes(&ClusterHold::Restored),
+        }
     }
 
     /// Ends the hold of a node that is no standby, until its next start.

@@ -12,6 +12,10 @@ fn advice(kind: HoldKind) -> &'static str {
             "this restored cluster is held, and accepts no writes; if the original cluster has stopped and no other has \
              replaced it, run `millstream cluster release`"
         }
+        HoldKind::Empty => {
+            "this cluster began empty beside the archive of an earlier one, and accepts no writes; restore that archive, or, if \
+             the new start is intended, run `millstream cluster accept empty-start`"
+        }
         HoldKind::Forming => "this restored cluster accepts no writes until all its members have the data",
         HoldKind::Standby => "this site is a standby, and accepts no writes; use the site that it follows",
         HoldKind::Promoted => "this standby has been released, but accepts no writes until it has restarted",

@@ -26,12 +26,12 @@ pub(super) fn wait_for(cluster: &Cluster, parts: &[&str]) {
     }
 }
 
-fn accept(cluster: &Cluster, problem: AcceptableProblem) -> Result<bool, Error> {
+pub(super) fn accept(cluster: &Cluster, problem: AcceptableProblem) -> Result<bool, Error> {
     run(async { cluster.client(cluster.running()).accept_problem(problem).await })
 }
 
 /// Kills all nodes, and starts them with changed flags.
-fn restart(cluster: &mut Cluster, change: impl Fn(&mut Config)) {
+pub(super) fn restart(cluster: &mut Cluster, change: impl Fn(&mut Config)) {
     let nodes = cluster.running();
     nodes.iter().for_each(|node| cluster.kill(*node));
     for node in nodes {
@@ -64,21 +64,27 @@ fn add_voter(cluster: &mut Cluster, node: u64) {
 }
 
 #[test]
-fn an_empty_start_outlasts_writes_leaders_and_restarts_until_it_is_accepted() {
-    let (mut cluster, _store) = start(3);
+fn an_empty_start_is_held_across_leaders_and_restarts_until_it_is_accepted() {
+    let (mut cluster, store) = start(3);
     let first = cluster.status(1).cluster_id;
     assert_eq!(accept(&cluster, EmptyStart), Ok(false));
     lose_all_disks(&mut cluster);
-    wait_for(&cluster, &[&format!("is empty, but memory has the archive of cluster {first} up to")]);
-    write(&cluster, &["XADD s * f v"]);
-    let problem = format!("began empty, but memory has the archive of cluster {first} up to");
+    // At once, because no write may pass while the leader looks at the archive.
+    let refusal = ask(&cluster, "XADD s * f v");
+    assert!(refusal.starts_with("-READONLY") && refusal.contains("cluster accept empty-start"), "{refusal}");
+    let problem = format!("accepts no writes: it is empty, but memory has the archive of cluster {first} up to");
     wait_for(&cluster, &[&problem]);
+    let error = call(&cluster, pb::ReleaseRequest {}).expect_err("refused");
+    assert!(error.contains("cluster accept empty-start"), "{error}");
     let next = cluster.leader() % 3 + 1;
     run(async { cluster.client([next]).transfer_leader(next).await }).expect("it leads");
     wait_for(&cluster, &[&problem]);
     restart(&mut cluster, |_| {});
     wait_for(&cluster, &[&problem]);
     assert!(cluster.server(1).replica().health().has_empty_start());
+    assert!(ask(&cluster, "XADD s * f v").starts_with("-READONLY"));
+    assert!((1..=3).all(|node| cluster.server(node).replica().health().check().is_err()));
+    assert!(store.objects().keys().all(|path| path.contains(&*first)), "a held cluster archives nothing");
 
     assert_eq!([accept(&cluster, EmptyStart), accept(&cluster, EmptyStart)], [Ok(true), Ok(false)]);
     cluster.eventually("the audit record", || {
@@ -86,6 +92,7 @@ fn an_empty_start_outlasts_writes_leaders_and_restarts_until_it_is_accepted() {
         records.into_iter().find(|it| it.command == "cluster|accept" && it.detail == "empty-start")
     });
     restart(&mut cluster, |_| {});
+    write(&cluster, &["XADD s * f v"]);
     wait_until_restorable(&cluster);
     wait_for(&cluster, &[]);
 
@@ -103,7 +110,21 @@ fn a_later_cluster_beside_the_archive_is_no_empty_start() {
             cluster.server(1).replica().with_state(|it| Some(it.expectations().other_clusters.first()?.is_missed))
         })
     };
-    assert_eq!([missed(&first), missed(&second)], [false, true]);
+    assert!(missed(&second));
+    assert_eq!(accept(&second, EmptyStart), Ok(true));
+    assert!(!missed(&first));
+    write(&first, &["XADD s * f v"]);
+}
+
+#[test]
+fn a_cluster_with_data_only_reports_an_earlier_one_at_its_new_location() {
+    let (mut earlier, store) = start(1);
+    earlier.kill(1);
+    let mut cluster = Cluster::start(1, with_resp);
+    write(&cluster, &["XADD s * f v"]);
+    restart(&mut cluster, with_archive(&store));
+    wait_for(&cluster, &["began empty, but memory has the archive"]);
+    write(&cluster, &["XADD s * f v"]);
 }
 
 #[test]

@@ -199,7 +199,7 @@ fn a_single_node_keeps_its_earlier_window_for_a_day() {
     cluster.boot(1).expect("it starts");
     wait_for_problem(&cluster, "had --archive-window 7d, and now has 3d; the shorter window applies 1d after");
     wait_until_restorable(&cluster);
-    assert_eq!(store.objects()[&path], "{\"window_ms\":604800000}\n");
+    assert!(store.objects()[&path].starts_with(b"{\"window_ms\":604800000,"));
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod erasure;
 mod expectations;
 mod mistakes;
 mod offload;
+mod one_cluster;
 mod recover;
 mod restore;
 mod standby;

@@ -97,7 +97,7 @@ fn a_standby_reports_a_source_that_is_silent_or_has_a_successor() {
 }
 
 #[test]
-fn an_outdated_standby_and_the_running_successor_report_each_other_after_a_release() {
+fn the_release_of_an_outdated_standby_holds_the_running_successor() {
     let (mut source, store) = start(1);
     write(&source, &["XADD s 1 f v"]);
     let mut standby = start_standby(store.clone());
@@ -114,8 +114,10 @@ fn an_outdated_standby_and_the_running_successor_report_each_other_after_a_relea
     standby.kill(1);
     standby.configs.get_mut(&1).expect("a node").archive.store = Some(Arc::<MemoryStore>::default());
     standby.boot(1).expect("it starts");
+    expectations::wait_for(&successor, &["has replaced this one"]);
+    assert!(ask(&successor, "XADD s 2 f v").starts_with("-READONLY"));
+    one_cluster::release_by_force(&successor);
     wait_for_problem(&standby, &format!("a predecessor of the cluster {id}"));
-    wait_for_problem(&successor, "a standby of this cluster was released");
 }
 
 #[test]
@@ -163,6 +165,9 @@ fn only_a_released_standby_starts_with_its_own_data_and_it_asks_for_an_archive()
         expectations::wait_for(&standby, &[expectations::NO_ARCHIVE]);
     }
 
+    // The notice of the release would hold the source.
+    standby.kill(1);
+    store.objects().retain(|path, _| !path.ends_with("/released"));
     let restored = Cluster::prepare(1, with_resp);
     restore(store.clone(), Until::End, &restored, false).expect("restored");
     let mut without_archive = Cluster::start(1, with_resp);

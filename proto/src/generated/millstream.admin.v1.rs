@@ -554,6 +554,10 @@ pub enum AcceptableProblem {
     NoArchive = 2,
     /// The cluster began empty, although the location of its archive has the data of an earlier cluster.
     EmptyStart = 3,
+    /// The cluster has other addresses than the one that has written its archive, so it may be a copy.
+    NewAddress = 4,
+    /// The cluster was the standby of another one, which also accepts writes.
+    BothSites = 5,
 }
 impl AcceptableProblem {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -566,6 +570,8 @@ impl AcceptableProblem {
             Self::FewerVoters => "ACCEPTABLE_PROBLEM_FEWER_VOTERS",
             Self::NoArchive => "ACCEPTABLE_PROBLEM_NO_ARCHIVE",
             Self::EmptyStart => "ACCEPTABLE_PROBLEM_EMPTY_START",
+            Self::NewAddress => "ACCEPTABLE_PROBLEM_NEW_ADDRESS",
+            Self::BothSites => "ACCEPTABLE_PROBLEM_BOTH_SITES",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -575,6 +581,8 @@ impl AcceptableProblem {
             "ACCEPTABLE_PROBLEM_FEWER_VOTERS" => Some(Self::FewerVoters),
             "ACCEPTABLE_PROBLEM_NO_ARCHIVE" => Some(Self::NoArchive),
             "ACCEPTABLE_PROBLEM_EMPTY_START" => Some(Self::EmptyStart),
+            "ACCEPTABLE_PROBLEM_NEW_ADDRESS" => Some(Self::NewAddress),
+            "ACCEPTABLE_PROBLEM_BOTH_SITES" => Some(Self::BothSites),
             _ => None,
         }
     }

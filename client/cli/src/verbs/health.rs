@@ -52,6 +52,10 @@ enum Acceptable {
     NoArchive,
     /// The cluster began empty, although its archive has the data of an earlier cluster
     EmptyStart,
+    /// The cluster has moved to other addresses, and is no copy of the one that has written its archive
+    NewAddress,
+    /// The cluster was split from the one whose standby it was, and both are meant to accept writes
+    BothSites,
 }
 
 impl Accept {
@@ -61,6 +65,12 @@ impl Accept {
             Acceptable::NoArchive => (AcceptableProblem::NoArchive, "it is accepted that the cluster has no archive"),
             Acceptable::EmptyStart => {
                 (AcceptableProblem::EmptyStart, "the empty start is accepted; the earlier data stays in the archive")
+            }
+            Acceptable::NewAddress => {
+                (AcceptableProblem::NewAddress, "the cluster continues its archive from the new address")
+            }
+            Acceptable::BothSites => {
+                (AcceptableProblem::BothSites, "this cluster is now independent of the first site")
             }
         };
         let accepted = client.accept_problem(problem).await?;

@@ -28,21 +28,18 @@ const POLL: Duration = Duration::from_millis(250);
 /// Lets a held cluster accept writes, aborts a switch, or turns a standby into a new cluster after the loss of the first site
 #[derive(Args)]
 pub(crate) struct Release {
-    /// Do not ask for confirmation if the cluster that the standby follows may still accept writes
+    /// Do not ask for confirmation if the cluster that the standby follows may still accept writes. Scripts need this
     #[arg(long)]
     yes: bool,
-    /// Let a cluster accept writes although it has switched to its standby. Use this only if that standby is lost
+    /// Let a cluster accept writes although another site has replaced it. Use this only if that site is lost or was a test, or to
+    /// split a cluster (docs/operations/split.md)
     #[arg(long)]
     force: bool,
 }
 
 impl Release {
     pub(super) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let site = match client.site().await {
-            // The user may lack the permission for this call. The release repeats any other refusal.
-            Err(Error::Refused { .. }) => pb::Site::default(),
-            site => site?,
-        };
+        let site = client.site().await?;
         if let Some(seen_ms) = site.source_seen_ms {
             self.confirm(seen_ms)?;
         }
@@ -68,19 +65,19 @@ impl Release {
         Ok(out.result(text, json!({ "was_held": was_held, "was_standby": was_standby, "at": point_json(at) }))?)
     }
 
-    /// Without a terminal this only warns, because a script for the loss of a site must not stop here.
     fn confirm(&self, seen_ms: u64) -> Result<(), CliError> {
         warn(format_args!(
             "the cluster that this standby follows, or a newer one at the same location, may have been alive {} s ago. If it still runs, \
-             both sites will accept writes; `millstream cluster switch` avoids that, and loses nothing",
+             both sites will accept writes until it learns of the release and stops; `millstream cluster switch` loses nothing",
             seen_ms / 1_000
         ));
         if self.yes {
             return Ok(());
         }
         match confirm::ask("Release the standby?")? {
-            None | Some(true) => Ok(()),
+            Some(true) => Ok(()),
             Some(false) => Err(CliError::Usage("the standby was not released".to_owned())),
+            None => Err(CliError::Usage("the standby was not released: use --yes to release it".to_owned())),
         }
     }
 }

@@ -52,7 +52,7 @@ impl Admin {
     pub(crate) fn archive(&self) -> Result<Archive> {
         let options = &self.replica.config().archive;
         let problem = match (self.replica.hold(), self.archiver.archive()) {
-            (Some(HoldKind::Held | HoldKind::Forming), _) => "a held node has no archive yet",
+            (Some(HoldKind::Held | HoldKind::Empty | HoldKind::Forming), _) => "a held node has no archive yet",
             (_, Some(archive)) => return Ok(archive),
             (None, None) if options.store.is_none() => NO_ARCHIVE,
             // The id of the cluster is not known yet.

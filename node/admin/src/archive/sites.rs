@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millstream_node_archive::ArchiveError;
 use millstream_node_archiver::{Released, Site};
-use millstream_node_replica::{Freshness, HoldKind};
+use millstream_node_replica::{Freshness, HoldKind, is_planned};
 use millstream_streams::{ClusterHold, HoldSet, Reply, SetHold, Switch, mutant};
 
 use crate::{Admin, Caller, Error, Result, Unavailable};
@@ -29,10 +29,17 @@ fn invalid(problem: impl Into<String>) -> Error {
 }
 
 fn check_abort(switch: &Switch) -> Result<()> {
+    if !is_planned(switch) {
+        return Err(invalid(format!(
+            "the cluster {} at the other site has replaced this one, and may accept writes; if it is lost or was a test, stop it, \
+             and use `millstream cluster release --force`",
+            switch.successor_id
+        )));
+    }
     if switch.is_final && !mutant!(FinalSwitchAborted) {
         return Err(invalid(
             "this cluster has switched to its standby, which may accept writes; repeat `millstream cluster switch`, or, if the \
-             standby is lost, use `millstream cluster release --force`",
+             standby is lost or you split the cluster (docs/operations/split.md), use `millstream cluster release --force`",
         ));
     }
     Ok(())
@@ -48,7 +55,13 @@ impl Admin {
             if let ClusterHold::Switch(switch) = &hold {
                 check_abort(switch)?;
             }
-            released.kind = Some(HoldKind::of(&hold));
+            released.kind = self.replica.hold();
+            if released.kind == Some(HoldKind::Empty) {
+                return Err(invalid(
+                    "this cluster began empty beside the archive of an earlier one; restore that archive, or, if the new start is \
+                     intended, run `millstream cluster accept empty-start`",
+                ));
+            }
             self.set_hold(Some(hold), None).await?;
         }
         if let Some(kind) = released.kind {
@@ -129,10 +142,10 @@ impl Admin {
                 self.set_hold(None, Some(ClusterHold::Switch(switch))).await
             }
             Some(ClusterHold::Switch(switch)) if switch.standby == standby => Ok(()),
-            Some(ClusterHold::Switch(switch)) => {
+            Some(ClusterHold::Switch(switch)) if is_planned(&switch) => {
                 Err(invalid(format!("the cluster has begun a switch to another standby: {}", switch.standby)))
             }
-            Some(ClusterHold::Restored | ClusterHold::Forming) => Err(invalid("the cluster is held")),
+            Some(_) => Err(invalid("the cluster is held")),
         }
     }
 
@@ -151,14 +164,19 @@ impl Admin {
                 return Err(invalid(
                     "this site is becoming the standby of the second one; start all its nodes with --standby-of, and release it then",
                 ));
-            } else if let Ok(Ok(true)) =
-                tokio::time::timeout(SEARCH_TIME, self.archiver.has_found_successor(&present)).await
+            } else if is_planned(&present)
+                && let Ok(Ok(true)) =
+                    tokio::time::timeout(SEARCH_TIME, self.archiver.has_found_successor(&present)).await
             {
                 return Err(invalid(
                     "this site is becoming the standby of the second one; release it when it has caught up",
                 ));
             }
-            self.set_hold(Some(ClusterHold::Switch(present)), None).await?;
+            self.set_hold(Some(ClusterHold::Switch(present.clone())), None).await?;
+            if present.is_final && self.replica.reads().barrier(Freshness::Linearizable).await.is_ok() {
+                // The leader records this by itself too, but a crash before that would let the successor hold the cluster again.
+                let _ = self.set_expectations(self.replica.health().overruling(present.successor_id)).await;
+            }
         }
         Ok(if step == SwitchStep::Abort { "abort" } else { "abort by force" })
     }
@@ -182,7 +200,7 @@ impl Admin {
         Ok(self.replica.with_state(|state| state.hold().cloned()))
     }
 
-    async fn set_hold(&self, expected: Option<ClusterHold>, hold: Option<ClusterHold>) -> Result<()> {
+    pub(crate) async fn set_hold(&self, expected: Option<ClusterHold>, hold: Option<ClusterHold>) -> Result<()> {
         match self.service.internal().execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
             Reply::HoldSet(HoldSet { is_set: true }) => Ok(()),
             // Another call has changed the hold. The client repeats this one, which then sees that.

@@ -1,10 +1,10 @@
-//! A cluster and its released standby report each other while both accept writes. Neither stops, because the release may be a test.
+//! A released standby tells the first site that it was [replaced](super::replaced), and reports that site if it still accepts writes.
 //!
-//! They have only the cluster's archive in common. The released standby reads the heartbeat there, and writes a notice beside it.
+//! They have only the archives in common. The released standby reads the heartbeat of the first site, and writes a notice beside it.
 
 use std::convert::Infallible;
 
-use millstream_node_archive::{Archive, Heartbeat, ReleaseNotice};
+use millstream_node_archive::{Archive, ArchiveError, Heartbeat, ReleaseNotice};
 use tokio::time::{Instant, sleep};
 
 use super::record::Promotion;
@@ -33,66 +33,87 @@ async fn missed_successor(archiver: &Archiver, source: &Archive, promotion: &Pro
     newer.find(|(_, it)| it.log_index < promotion.restored_at && is_running(archiver, it)).map(|(archive, _)| archive)
 }
 
-/// Runs on a node that was released as a standby, and has kept its flag.
+/// Runs on a node that was released as a standby and has kept its flag, until an operator accepts both sites.
 pub(crate) fn watch_first_site(archiver: &Archiver) {
     let (Some(store), Some(promotion)) = (&archiver.config().archive.source, archiver.record().chosen) else { return };
     let archive = Archive::new(store.clone(), &promotion.source_id);
     archiver.spawn_until_stopping(|archiver| async move {
-        let options = &archiver.config().archive;
-        let is_due = |last: Option<Instant>| last.is_none_or(|at| options.heartbeat_interval() <= at.elapsed());
-        let (mut successor, mut searched) = (None, None);
-        let mut noticed: [Option<Instant>; 2] = [None; 2];
-        loop {
-            if is_due(searched) {
-                successor = missed_successor(&archiver, &archive, &promotion).await;
-                searched = Some(Instant::now());
+        let accepted = async {
+            while !archiver.replica.health().overruled_clusters().contains(&promotion.source_id) {
+                sleep(archiver.config().archive.interval).await;
             }
-            let mut problem = None;
-            for (other, noticed) in std::iter::once(&archive).chain(&successor).zip(&mut noticed) {
-                // That location may have been lost with its site, or deleted by the operator.
-                let heartbeat = other.heartbeat().await.ok().flatten().filter(|it| !it.is_stopped && archiver.replica.hold().is_none());
-                let Some(Heartbeat { writer, .. }) = heartbeat else { continue };
-                if is_due(*noticed) {
-                    let notice = ReleaseNotice {
-                        cluster_id: promotion.cluster_id.clone(),
-                        address: archiver.config().advertise.clone(),
-                        log_index: promotion.log_index,
-                        unix_ms: archiver.world().clock.wall_ms(),
-                    };
-                    if let (Err(error), None) = (other.put_release_notice(&notice).await, *noticed) {
-                        tracing::warn!(%error, "the first site cannot be told that its standby was released");
-                    }
-                    *noticed = Some(Instant::now());
-                }
-                if promotion.unix_ms < writer.unix_ms && is_recent(&archiver, writer.unix_ms) {
-                    let relation = if *other == archive { "" } else { "a predecessor of " };
-                    problem = Some(format!(
-                        "both sites accept writes: this cluster was the standby of {relation}the cluster {}, which still runs at {}; {SEE}",
-                        other.cluster_id(),
-                        writer.address
-                    ));
-                }
-            }
-            archiver.progress.report(Subject::FirstSite, problem);
-            sleep(LOOK_INTERVALS * options.interval).await;
+        };
+        tokio::select! {
+            biased;
+            () = accepted => archiver.progress.report(Subject::FirstSite, None),
+            never = tell_and_report(&archiver, &archive, &promotion) => match never {},
+            never = keep_own_notice(&archiver, &promotion) => match never {},
         }
     });
 }
 
-/// Runs on a leader, until the future is dropped.
-pub(crate) async fn watch_released_standby(archiver: &Archiver, archive: &Archive) -> Infallible {
-    loop {
+async fn put_notice(archiver: &Archiver, archive: &Archive, promotion: &Promotion) -> Result<(), ArchiveError> {
+    let notice = ReleaseNotice {
+        cluster_id: promotion.cluster_id.clone(),
+        address: archiver.config().advertise.clone(),
+        log_index: promotion.log_index,
+        unix_ms: archiver.world().clock.wall_ms(),
+        is_lasting: true,
+    };
+    archive.put_release_notice(&notice).await
+}
+
+/// Writes the notice to this site's location too. The first site reads it there if it has been the standby of this one, even if its own
+/// location was lost or permits no writes from here.
+async fn keep_own_notice(archiver: &Archiver, promotion: &Promotion) -> Infallible {
+    if let Some(store) = &archiver.config().archive.store {
+        let archive = Archive::new(store.clone(), &promotion.source_id);
         // Other tasks report a store that fails.
-        if let Ok(notice) = archive.release_notice().await {
-            let notice = notice.filter(|it| is_recent(archiver, it.unix_ms) && archiver.replica.hold().is_none());
-            let problem = notice.map(|ReleaseNotice { cluster_id, address, log_index, .. }| {
-                format!(
-                    "both sites accept writes: a standby of this cluster was released at log index {log_index}, and runs as the \
-                     cluster {cluster_id} at {address}; {SEE}"
-                )
-            });
-            archiver.progress.report(Subject::ReleasedStandby, problem);
+        while archiver.own_archive().is_none() || put_notice(archiver, &archive, promotion).await.is_err() {
+            sleep(archiver.config().archive.interval).await;
         }
-        sleep(LOOK_INTERVALS * archiver.config().archive.interval).await;
+    }
+    std::future::pending().await
+}
+
+async fn tell_and_report(archiver: &Archiver, archive: &Archive, promotion: &Promotion) -> Infallible {
+    let options = &archiver.config().archive;
+    let is_due = |last: Option<Instant>| last.is_none_or(|at| options.heartbeat_interval() <= at.elapsed());
+    let (mut successor, mut searched) = (None, None);
+    let mut noticed: [Option<Instant>; 2] = [None; 2];
+    let mut has_warned = false;
+    loop {
+        if is_due(searched) {
+            successor = missed_successor(archiver, archive, promotion).await;
+            searched = Some(Instant::now());
+        }
+        let mut problem = None;
+        for (other, noticed) in std::iter::once(archive).chain(&successor).zip(&mut noticed) {
+            // That location may have been lost with its site, or deleted by the operator.
+            let heartbeat = other.heartbeat().await.ok().flatten().filter(|_| archiver.replica.hold().is_none());
+            let Some(Heartbeat { writer, is_stopped, .. }) = heartbeat else { continue };
+            // A switch that is not final can be aborted, so a site that has stopped its writes also gets the notice once.
+            if noticed.is_none() || !is_stopped && is_due(*noticed) {
+                match put_notice(archiver, other, promotion).await {
+                    Ok(()) => *noticed = Some(Instant::now()),
+                    Err(_) if has_warned => {}
+                    Err(error) => {
+                        tracing::warn!(%error, "the first site cannot be told that its standby was released");
+                        has_warned = true;
+                    }
+                }
+            }
+            if !is_stopped && promotion.unix_ms < writer.unix_ms && is_recent(archiver, writer.unix_ms) {
+                let relation = if other == archive { "" } else { "a predecessor of " };
+                problem = Some(format!(
+                    "both sites accept writes: this cluster was the standby of {relation}the cluster {}, which still runs at {}; \
+                     after a split, run `millstream cluster accept both-sites`, and otherwise {SEE}",
+                    other.cluster_id(),
+                    writer.address
+                ));
+            }
+        }
+        archiver.progress.report(Subject::FirstSite, problem);
+        sleep(LOOK_INTERVALS * options.interval).await;
     }
 }

@@ -9,7 +9,7 @@ use super::agreement::{another_follows, store_state};
 use super::record::Record;
 use crate::handle::Archiver;
 use crate::progress::Subject;
-use millstream_node_replica::HoldKind;
+use millstream_node_replica::{HoldKind, is_planned};
 
 /// In the name of a standby, these words are between its addresses and its archive.
 const WITH_ARCHIVE: &str = " with the archive ";
@@ -38,6 +38,12 @@ impl Site {
     pub(crate) fn switched_elsewhere(&self) -> Option<String> {
         let Switch { standby, successor_id, .. } =
             self.switch.as_ref().filter(|switch| switch.is_final && self.handed_over().is_none())?;
+        if standby.is_empty() {
+            return Some(format!(
+                "the cluster that this standby follows was replaced by the cluster {successor_id}; to follow that one, restart this \
+                 standby with its archive in --standby-of, and --source-cluster {successor_id}"
+            ));
+        }
         let (addresses, first, location) = match standby.split_once(WITH_ARCHIVE) {
             Some((addresses, location)) => (addresses, "", location),
             None => (standby.as_str(), "give it --archive LOCATION, and ", "LOCATION"),
@@ -62,6 +68,11 @@ impl Archiver {
         let cluster_id = self.cluster_id().to_string();
         let source_seen = self.source_seen.lock().map(|(at, age)| at.elapsed() + age);
         Site { cluster_id, standby, log_index, switch, source_seen }
+    }
+
+    /// The cluster that this node has followed as a standby, before it was released.
+    pub fn former_cluster(&self) -> Option<String> {
+        self.record().chosen.map(|promotion| promotion.source_id)
     }
 
     /// The successor of this node's former cluster, until the node has loaded a base of it.
@@ -111,7 +122,8 @@ pub(crate) fn watch_hold(archiver: &Archiver) {
 /// Lets this node restart as a standby when its cluster has found a base of the successor. Until then, the switch may have to
 /// be repeated or aborted, and this cluster may have the only copy of the data.
 async fn follow_successor(archiver: &Archiver) -> Result<(), ArchiveError> {
-    let Some(switch) = archiver.site().switch else { return Ok(()) };
+    // After a promotion, this cluster may have the only copy of its last writes.
+    let Some(switch) = archiver.site().switch.filter(is_planned) else { return Ok(()) };
     if archiver.config().archive.source.is_none() || !agree_to_follow(archiver, &switch).await? {
         return Ok(());
     }

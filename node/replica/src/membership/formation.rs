@@ -161,7 +161,11 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
                 return true;
             }
         } else if has_listened && silent != logged {
-            tracing::warn!(?silent, "no cluster is formed until all initial members answer");
+            tracing::warn!(
+                ?silent,
+                "no cluster is formed until all initial members answer; if this is not the first start, this node lacks its data \
+                 directory, and a silent member may have the only copy"
+            );
             logged = silent;
         }
         tokio::time::sleep(INTERVAL).await;

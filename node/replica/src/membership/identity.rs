@@ -109,8 +109,9 @@ impl PeerContext for Identity {
                     && !millstream_streams::mutant!(WipedNodeAccepted) =>
             {
                 Err(IdentityError::new(format!(
-                    "node {} has lost or replaced the data it was known by: start it with its old data directory, or \
-                 with an empty one under a new node id",
+                    "node {} has lost or replaced the data it was known by: start it with its old data directory. If that is lost \
+                     and the cluster has a leader, start it with an empty one under a new node id. Without a leader, no node can join: \
+                     keep all other data directories, and see \"Recovery from a lost majority\" in docs/operations/backup.md",
                     envelope.from
                 )))
             }

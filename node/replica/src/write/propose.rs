@@ -71,7 +71,7 @@ impl<'a> Writes<'a> {
     ) -> Result<Committed, Unavailable> {
         let Submitted { request, command, users_at, queue_timeout, keeps_clock } = submitted;
         let inner = &*self.replica.inner;
-        if !*inner.ready.borrow() {
+        if !*inner.ready.borrow() || self.replica.standby().delays(&command) {
             return Err(Unavailable::NotReady);
         }
         if !inner.shared.hold.permits(&command) {

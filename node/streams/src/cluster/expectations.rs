@@ -30,7 +30,7 @@ pub struct Expectations {
 pub struct OtherCluster {
     #[n(0)]
     pub cluster_id: String,
-    /// The URL or the directory.
+    /// The URL or the directory. Empty for another site, beside which an operator has let this one accept writes.
     #[n(1)]
     pub location: String,
     /// The end of its archive when it was found, in milliseconds since the Unix epoch.

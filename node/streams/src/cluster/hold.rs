@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 /// Why a cluster accepts no writes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterHold {
-    /// It was restored, and waits for an operator.
+    /// It waits for an operator, because it was restored, or began empty beside the archive of an earlier cluster.
     #[n(0)]
     Restored,
     /// It was restored, and waits until all its members have the data.
@@ -22,7 +22,7 @@ pub struct Switch {
     /// The id of the cluster that the standby becomes. It also tells two attempts apart.
     #[n(0)]
     pub successor_id: String,
-    /// The name of the standby, so that a repeated switch cannot release a second one.
+    /// The name of the standby, so that a repeated switch cannot release a second one. Empty if it has taken over without a switch.
     #[n(1)]
     pub standby: String,
     /// The log index of the command that has stopped the writes. The state machine sets it.

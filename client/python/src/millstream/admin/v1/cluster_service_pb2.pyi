@@ -23,6 +23,8 @@ class AcceptableProblem(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ACCEPTABLE_PROBLEM_FEWER_VOTERS: _ClassVar[AcceptableProblem]
     ACCEPTABLE_PROBLEM_NO_ARCHIVE: _ClassVar[AcceptableProblem]
     ACCEPTABLE_PROBLEM_EMPTY_START: _ClassVar[AcceptableProblem]
+    ACCEPTABLE_PROBLEM_NEW_ADDRESS: _ClassVar[AcceptableProblem]
+    ACCEPTABLE_PROBLEM_BOTH_SITES: _ClassVar[AcceptableProblem]
 NODE_ROLE_UNSPECIFIED: NodeRole
 NODE_ROLE_LEADER: NodeRole
 NODE_ROLE_FOLLOWER: NodeRole
@@ -33,6 +35,8 @@ ACCEPTABLE_PROBLEM_UNSPECIFIED: AcceptableProblem
 ACCEPTABLE_PROBLEM_FEWER_VOTERS: AcceptableProblem
 ACCEPTABLE_PROBLEM_NO_ARCHIVE: AcceptableProblem
 ACCEPTABLE_PROBLEM_EMPTY_START: AcceptableProblem
+ACCEPTABLE_PROBLEM_NEW_ADDRESS: AcceptableProblem
+ACCEPTABLE_PROBLEM_BOTH_SITES: AcceptableProblem
 
 class GetStatusRequest(_message.Message):
     __slots__ = ()
