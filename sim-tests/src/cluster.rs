@@ -159,6 +159,7 @@ struct Node {
     timers: Timers,
     net: SimNet,
     view: Arc<Mutex<ArchiveView>>,
+    terminate: Arc<tokio::sync::Notify>,
     /// Takes effect at the next start.
     config: Arc<Mutex<Config>>,
     /// Whether the node is a member or about to join.
@@ -227,6 +228,7 @@ impl Cluster {
                 events: events.clone(),
                 rpc: rpc.clone(),
                 view: Arc::default(),
+                terminate: Arc::default(),
             };
             let is_spare = !first.contains(name);
             nodes.push(Node {
@@ -239,6 +241,7 @@ impl Cluster {
                 timers: host.timers.clone(),
                 net: host.net.clone(),
                 view: host.view.clone(),
+                terminate: host.terminate.clone(),
                 config: host.config.clone(),
                 is_member: !is_spare,
                 life: if is_spare { Life::Dead } else { Life::Runs },

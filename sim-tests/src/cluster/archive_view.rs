@@ -24,6 +24,8 @@ pub struct ArchiveView {
     pub has_write_after_stop: bool,
     /// The node has stopped to change its role. The real program then starts itself again.
     pub wants_restart: bool,
+    /// The node has stopped cleanly, because the driver has asked it to.
+    pub has_exited: bool,
     /// The paths of the segments whose entries are only in the store, and of those that are also local.
     pub offloaded: Vec<String>,
     pub loaded: Vec<String>,
@@ -55,6 +57,7 @@ pub(super) async fn publish_view(replica: &Replica, view: &Mutex<ArchiveView>) -
             hold: status.hold,
             has_write_after_stop,
             wants_restart: false,
+            has_exited: false,
             offloaded,
             loaded,
             problems,

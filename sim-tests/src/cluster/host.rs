@@ -61,6 +61,8 @@ pub(super) struct Host {
     pub(super) events: Events,
     pub(super) rpc: RpcFaults,
     pub(super) view: Arc<Mutex<ArchiveView>>,
+    /// Asks the process to stop cleanly.
+    pub(super) terminate: Arc<Notify>,
 }
 
 /// Client address of a node.
@@ -186,10 +188,26 @@ pub(super) const NOT_STARTED: &str = "did not start";
 impl Host {
     /// Runs the node's process. Never returns.
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
-        let Self { name, disk, data_dir, clock, timers, net, random, config, stops, witness, events, rpc, view } = self;
+        let Self {
+            name,
+            disk,
+            data_dir,
+            clock,
+            timers,
+            net,
+            random,
+            config,
+            stops,
+            witness,
+            events,
+            rpc,
+            view,
+            terminate,
+        } = self;
         let config = config.lock().clone();
         let has_archive = config.archive.store.is_some() || config.archive.source.is_some();
         view.lock().wants_restart = false;
+        view.lock().has_exited = false;
         let leaps = timers.new_life();
         let (probe, state_probe) = match config.data_dir == data_dir {
             true => as_both(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
@@ -214,6 +232,11 @@ impl Host {
                     () = server.promoted() => {
                         let _ = server.shutdown().await;
                         view.lock().wants_restart = true;
+                        std::future::pending().await
+                    }
+                    () = terminate.notified() => {
+                        let _ = server.shutdown().await;
+                        view.lock().has_exited = true;
                         std::future::pending().await
                     }
                     never = configure_offloading(server.replica()), if has_archive => match never {},

@@ -37,6 +37,17 @@ impl Cluster {
         change(&mut self.node(node).config.lock().archive);
     }
 
+    /// Lets a node of a site advertise the client address of another machine from its next start on.
+    pub fn advertise_as(&self, node: &str, machine: &str) {
+        self.node(node).config.lock().advertise = format!("{machine}:{PORT}");
+    }
+
+    /// Asks a running node to stop cleanly, as SIGTERM does. Its [view](ArchiveView::has_exited) shows the end.
+    pub fn terminate(&mut self, node: &str) {
+        self.record_event(FaultKind::Other, &[node], format!("ask {node} to stop"));
+        self.node(node).terminate.notify_one();
+    }
+
     /// Starts copies of the members on these machines, from snapshots of their disks and with the same flags.
     pub fn start_copies(&mut self, machines: &[&str]) -> Result<(), Failure> {
         let names: BTreeMap<_, _> = self.nodes().into_iter().zip(machines.iter().map(|it| it.to_string())).collect();

@@ -19,6 +19,7 @@ mod membership;
 mod merge;
 mod merge_clients;
 mod mistakes;
+mod one_cluster;
 mod pacing;
 mod planted;
 mod policies;
@@ -93,6 +94,10 @@ pub const SCENARIOS: &[Scenario] = &[
     sites::SWITCH_AND_ABORT,
     sites::CONCURRENT_RELEASES,
     sites::RESTORE_WITH_CRASHES,
+    one_cluster::FIRST_SITE_RETURNS,
+    one_cluster::EMPTY_SITE,
+    one_cluster::COPY_ELSEWHERE,
+    one_cluster::CLEAN_STOP,
     membership::LEARNER_AWAY_WHILE_PURGED,
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,

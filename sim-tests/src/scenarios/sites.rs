@@ -37,14 +37,14 @@ fn switch_until(sites: &mut TwoSites, step: u64, records: u64) -> Result<Switchi
     Ok(switching)
 }
 
-fn cut_power(sites: &mut TwoSites, nodes: &[&str]) -> Result<(), Failure> {
+pub(super) fn cut_power(sites: &mut TwoSites, nodes: &[&str]) -> Result<(), Failure> {
     set(sites.cluster, nodes, Life::PoweredOff)?;
     let time = sites.cluster.rng.duration(ms(100), secs(4));
     sites.run_for(time)?;
     set(sites.cluster, nodes, Life::Runs)
 }
 
-fn release(sites: &mut TwoSites, nodes: &[&str]) -> RemoteHandle<Result<Released, Error>> {
+pub(super) fn release(sites: &mut TwoSites, nodes: &[&str]) -> RemoteHandle<Result<Released, Error>> {
     let options = sites.cluster.site_client(nodes);
     sites.cluster.spawn_client(async move { Client::connect(options)?.archive(ReleaseRequest {}, |_| {}).await })
 }
@@ -153,11 +153,19 @@ fn concurrent_releases(cluster: &mut Cluster) -> Result<(), Failure> {
 }
 
 /// Switches the first site off when the archive has all its writes.
-fn lose_first_site(sites: &mut TwoSites) -> Result<(), Failure> {
+pub(super) fn lose_first_site(sites: &mut TwoSites) -> Result<(), Failure> {
     sites.stop_producers();
     sites.run_for(secs(5))?;
     (sites.first, sites.second) = (sites.second, sites.first);
     set(sites.cluster, &sites.second, Life::PoweredOff)
+}
+
+/// Starts the first site with empty nodes that restore the end of the archive.
+pub(super) fn start_restore(sites: &mut TwoSites) -> Result<(), Failure> {
+    sites.cluster.start_site(&sites.first, |options| {
+        options.restore =
+            options.store.clone().map(|store| RestoreOptions { store, point: RestorePoint::Latest, is_held: false });
+    })
 }
 
 /// Empty nodes restore the archive. They lose their power at ever later steps, and one stays away for some time.
@@ -165,10 +173,7 @@ fn restore_with_crashes(cluster: &mut Cluster) -> Result<(), Failure> {
     let mut sites = TwoSites::start(cluster)?;
     lose_first_site(&mut sites)?;
     let nodes @ [restorer, _, late] = sites.first;
-    sites.cluster.start_site(&nodes, |options| {
-        options.restore =
-            options.store.clone().map(|store| RestoreOptions { store, point: RestorePoint::Latest, is_held: false });
-    })?;
+    start_restore(&mut sites)?;
     sites.start_producers();
     let is_forming = |cluster: &Cluster| cluster.archive_view(restorer).hold == Some(HoldKind::Forming);
     let mut nth = 0;

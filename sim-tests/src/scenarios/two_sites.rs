@@ -110,6 +110,15 @@ impl<'a> TwoSites<'a> {
         self.producers.clear();
     }
 
+    /// Lets the producers write without pauses, or with them again.
+    pub(super) fn hurry(&mut self, is_hurried: bool) {
+        self.ledger.borrow_mut().is_hurried = is_hurried;
+    }
+
+    pub(super) fn acknowledged(&self) -> usize {
+        self.ledger.borrow().acknowledged.len()
+    }
+
     /// Makes a step, restarts nodes as their program or their supervisor would, and checks that only one site accepts writes.
     fn step(&mut self) -> Result<(), Failure> {
         self.cluster.step()?;
