@@ -231,6 +231,10 @@ case_archive() {
   finish_application
   before=$(entries)
   wait_for millstream archive verify
+  # A new installation on the same volumes continues the archive without a confirmation.
+  helm uninstall streams --wait >/dev/null
+  upgrade --wait
+  wait_for has_nodes 3
   refuses "$restore" "stop the nodes"
   upgrade --set replicas=0
   refuses "$restore" "data-$name-0 exists"

@@ -73,7 +73,7 @@ class ArchiveTest(unittest.TestCase):
 
         nodes.kill()
         self.store.kill()
-        self.assertTrue(standby.cli("cluster", "release")[0]["was_standby"])
+        self.assertTrue(standby.cli("cluster", "release", "--yes")[0]["was_standby"])
         ids.append(eventually("the new cluster", lambda: standby.call("XADD", "orders", "*", "n", "last")))
         self.assertEqual(ids_of(standby), ids)
 

@@ -20,7 +20,12 @@ class BugReportTest(unittest.TestCase):
         keys = {"AWS_ACCESS_KEY_ID": "CONFIDENTIAL-id", "AWS_SECRET_ACCESS_KEY": "CONFIDENTIAL-key"}
         self.enterContext(mock.patch.dict(launcher.ENVIRONMENT, keys))
         archive = ["--archive=s3://bucket", f"--archive-endpoint=http://{launcher.HOST}:{launcher.free_port()}"]
-        nodes = Nodes(stack, 3, f"--cluster-secret-file={folder}/secret", *archive).start_all("degraded")
+        nodes = Nodes(stack, 3, f"--cluster-secret-file={folder}/secret").start_all()
+        # Only a cluster with data accepts writes while its store does not answer.
+        nodes.call("SET", "started", 1)
+        nodes.kill()
+        nodes.flags += tuple(archive)
+        nodes.start_all("degraded")
         # A new cluster is also degraded before its members have registered. Until then, a report cannot tell that an endpoint
         # without an answer is a member, and lists both.
         eventually("the addresses of all members", lambda: self.knows_both_members(nodes))

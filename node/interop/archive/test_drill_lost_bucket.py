@@ -46,7 +46,7 @@ class LostBucketDrill(unittest.TestCase):
         cluster.kill()
         self.assertEqual(len(standby.call("XRANGE", "orders", "-", "+", "COUNT", 5)), 5)
 
-        standby.cli("cluster", "release")
+        standby.cli("cluster", "release", "--yes")
         at_risk = application.acknowledged.keys() - safe
         application.move_to(standby.resp_ports.values())
         application.check(may_be_lost=at_risk)

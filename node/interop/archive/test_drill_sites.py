@@ -167,11 +167,12 @@ class Sites(unittest.TestCase):
         asked = subprocess.run(command, stdin=device, stderr=device, env=launcher.ENVIRONMENT, timeout=120)
         self.assertEqual(asked.returncode, 2)
         self.assertIn(b"Release the standby?", os.read(terminal, 4096))
+        self.assertIn("use --yes", run("MILLSTREAM_CLI", *release, code=2)[1])
 
         second.kill(1)
         application.wait_for_progress()
         first.kill()
-        _, warning = run("MILLSTREAM_CLI", *release)
+        _, warning = run("MILLSTREAM_CLI", *release, "--yes")
         # On a slow machine, the standby has noticed the loss by now.
         self.assertRegex(warning, "both sites will accept writes|no sign of life")
         earlier = set(application.acknowledged.copy()) | application.processed.copy()
@@ -180,9 +181,10 @@ class Sites(unittest.TestCase):
         self.assert_voters(start(second, 1), 3)
         application.check(may_be_lost=earlier - stored, may_repeat=earlier)
 
-        start(first).wait_for_problem("a standby of this cluster was released")
-        second.wait_for_problem("this cluster was the standby of")
-        eventually("the first site accepts writes", lambda: first.call("SET", "accepted", 1))
+        start(first).wait_for_problem("has replaced this one")
+        self.assert_refuses_writes(first)
+        second.wait_until("healthy")
+        first.cli("cluster", "release", code=1)
 
     def test_a_restore_in_one_step_which_the_standby_then_follows(self):
         nodes = self.site("first").start_all()
@@ -361,14 +363,13 @@ class Sites(unittest.TestCase):
         first.flags += (f"--standby-of={self.url('second')}",)
         wait_for_standby(start(first), second)
         second.kill()
-        first.cli("cluster", "release")
+        first.cli("cluster", "release", "--yes")
         eventually("the release", lambda: first.call("SET", "accepted", 1))
         first.wait_until("healthy")
         successor = first.cli("archive", "status", code=None)[0]["cluster_id"]
 
-        # With the same flags it runs, because the release may have been a test.
-        start(second).wait_for_problem(f"does not follow the newer cluster {successor}")
-        eventually("the lost site accepts writes", lambda: second.call("SET", "accepted", 2))
+        start(second).wait_for_problem(f"the cluster {successor} at the other site has replaced this one")
+        self.assert_refuses_writes(second)
         stop(second)
         second.flags = (*second.flags[:-1], f"--source-cluster={successor}")
         self.assert_start_fails(second, "give the standby an empty --data-dir")
@@ -384,7 +385,7 @@ class Sites(unittest.TestCase):
         store().process.send_signal(signal.SIGSTOP)
         self.addCleanup(store().process.send_signal, signal.SIGCONT)
         start(standby)
-        _, warning = run("MILLSTREAM_CLI", "--endpoints", endpoints(standby), "--timeout=60s", "cluster", "release")
+        _, warning = run("MILLSTREAM_CLI", "--endpoints", endpoints(standby), "--timeout=60s", "cluster", "release", "--yes")
         self.assertIn("both sites will accept writes", warning)
 
     def test_sigterm_during_a_release_stops_the_node_and_the_next_start_completes_it(self):
@@ -393,7 +394,7 @@ class Sites(unittest.TestCase):
         first.call("SET", "count", 7)
         wait_for_standby(standby, first)
         stop(first)
-        release = [os.environ["MILLSTREAM_CLI"], "--endpoints", endpoints(standby), "cluster", "release"]
+        release = [os.environ["MILLSTREAM_CLI"], "--endpoints", endpoints(standby), "cluster", "release", "--yes"]
         launcher.start(self.stack, release, standby.folder / "release.txt")
         # `eventually` would miss the short shutdown before the restart.
         end = time.monotonic() + 120

@@ -4,7 +4,7 @@ import shutil
 import unittest
 from contextlib import ExitStack
 
-from servers import Nodes, eventually, run, temporary_folder
+from servers import Nodes, RedisError, eventually, run, temporary_folder
 
 WINDOW = "--archive-window=10s"
 
@@ -43,7 +43,7 @@ class LocationsTest(unittest.TestCase):
 
         cluster.kill()
         shutil.rmtree(self.first)
-        standby.cli("cluster", "release")
+        standby.cli("cluster", "release", "--yes")
         eventually("the deletion of the rest", lambda: not self.copies() and not any(self.second.glob("standbys/*")))
         self.assertEqual(len(standby.call("XRANGE", "kept", "-", "+")), 50)
         standby.cli("archive", "verify", "--all")
@@ -64,18 +64,25 @@ class LocationsTest(unittest.TestCase):
         standby.wait_until("healthy")
         self.assertEqual(self.copies(), [lost, intact])
 
-    def test_an_empty_cluster_names_the_earlier_one_until_that_is_accepted(self):
+    def test_an_empty_cluster_is_held_and_replaces_no_backup(self):
         earlier = self.cluster()
         [status] = earlier.cli("archive", "status")
+        backup = earlier.folder / "daily.backup"
+        earlier.cli("backup", backup)
+        earlier.cli("backup", "--force", backup)
+        content = backup.read_bytes()
         earlier.kill()
         empty = self.cluster(health="degraded")
         empty.wait_for_problem(f"is empty, but {self.first} has the archive of cluster {status['cluster_id']}")
-        empty.call("SET", "key", 1)
-        empty.wait_for_problem(f"began empty, but {self.first} has the archive of cluster {status['cluster_id']}")
+        with self.assertRaisesRegex(RedisError, "^READONLY"):
+            empty.call("SET", "key", 1)
         self.assertEqual(empty.metric(1, "empty_start"), 1)
         self.assertEqual(empty.cli("cluster", "accept", "empty-start"), [{"accepted": True}])
         self.assertEqual(empty.metric(1, "empty_start"), 0)
         empty.wait_until("healthy")
+        self.assertEqual(empty.call("SET", "key", 1), "OK")
+        empty.cli("backup", "--force", backup, code=2)
+        self.assertEqual(backup.read_bytes(), content)
 
     def test_a_restore_ends_before_an_index_and_warns_about_the_future(self):
         cluster = self.cluster()
