@@ -100,9 +100,9 @@ impl Archiver {
         self.repeat("the standby has not caught up", || agreement::check_majority(self, index)).await
     }
 
-    /// A random id for a cluster.
+    /// A new id for a successor of this cluster, or of the one that this standby follows.
     pub fn new_cluster_id(&self) -> String {
-        format!("{:016x}{:016x}", self.random(), self.random())
+        millstream_streams::successor_id(&self.cluster_id(), self.random())
     }
 
     /// Resolves when this node must restart: a standby to become a cluster, or a cluster to become the standby of its successor.

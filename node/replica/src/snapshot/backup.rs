@@ -287,6 +287,7 @@ pub async fn begin_cluster(
     };
     let hold = if restore.is_held { Some(ClusterHold::Restored) } else { hold };
     let founding = Founding {
+        cluster_id: crate::inspect::successor_id(store, world.random.next_u64())?,
         with_users: restore.with_users,
         hold,
         ..Founding::new(world, log_index.max(covered.index), members)
