@@ -106,6 +106,26 @@ impl ApiError {
         Self::new(ErrorReason::NotReady, advice).with("hold", kind.name())
     }
 
+    /// The client may use this cluster, and must say so first.
+    pub(crate) fn repeat_with_cluster(value: String) -> Self {
+        let message = format!("repeat the call with the metadata millstream-cluster: {value}");
+        Self::new(ErrorReason::NotReady, message).with("cluster", value)
+    }
+
+    /// The client has used a cluster with other data. Another of its endpoints may belong to that one.
+    pub(crate) fn unrelated_cluster() -> Self {
+        let message = "this node belongs to another cluster than the one that this client has used, and was not restored or \
+                       promoted from it: correct the endpoints, or restart the program if the cluster was replaced on purpose";
+        Self::new(ErrorReason::NotReady, message).with("other_cluster", "unrelated")
+    }
+
+    /// The client has used a cluster that was restored or promoted later than this one.
+    pub(crate) fn earlier_cluster() -> Self {
+        let message = "this client has used a cluster that was restored or promoted later than that of this node, which lacks \
+                       the writes since then: correct the endpoints, or restart the program to go back on purpose";
+        Self::new(ErrorReason::NotReady, message).with("other_cluster", "earlier")
+    }
+
     /// The deadline that the client gave the call has passed.
     pub(crate) fn deadline_exceeded() -> Self {
         Self::new(ErrorReason::DeadlineExceeded, "the call's deadline has passed; it may still be carried out")

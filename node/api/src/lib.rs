@@ -7,7 +7,7 @@
 //! - [`errors`]: errors with their reasons. [`advice`]: what they say about holds and other nodes.
 //! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
 //! - [`users`]: the service for users. [`quotas`]: that for quotas. [`values`]: that for strings and hashes.
-//! - [`metered`] counts each call for its user.
+//! - [`metered`] counts each call for its user. [`known_cluster`] refuses the clients of other clusters.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
 mod advice;
@@ -30,6 +30,7 @@ mod errors;
 mod groups;
 mod health;
 mod key_field;
+mod known_cluster;
 mod metered;
 mod parse;
 mod policy;

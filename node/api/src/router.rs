@@ -5,6 +5,7 @@
 //!   it without one, so it ends here a moment earlier.
 //! - Nodes of version 0.1 forward the calls of their clients to this port, once. If this node does not lead, it names the
 //!   leader instead of routing the call again.
+//! - It refuses a client that [belongs to another cluster](super::known_cluster).
 //! - A request that tonic cannot decode gets a reason.
 //! - A node that cannot serve adds its [advice](super::advice).
 
@@ -29,6 +30,7 @@ use tonic::server::NamedService;
 
 use super::call::{Api, Rpc, Rpcs};
 use super::errors::{ApiError, explain_unreadable};
+use super::known_cluster::{self, Verdict};
 use super::metered::MeteredCall;
 use super::{advice, codec, credentials};
 
@@ -191,8 +193,14 @@ impl Router {
         if let Some(error) = self.refuse_forwarded(request.headers()) {
             return Err(error);
         }
+        let repeat = match known_cluster::check(&self.api.service, request.headers(), request.uri().path()) {
+            Verdict::Serve => Ok(()),
+            Verdict::Refuse(error) => return Err(error),
+            Verdict::Repeat(error) => Err(error),
+        };
         let origin = Origin { protocol: "grpc", address: connection.client.peer };
         if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
+            repeat?;
             let call = MeteredCall::begin(&connection.client, &caller, request.uri().path())?;
             return Ok(handle(Caller { origin, ..caller }, call, request, connection));
         }
@@ -200,7 +208,7 @@ impl Router {
         // The call may outlive the borrowed connection.
         let connection = Connection::new(connection.client.clone());
         Ok(Box::pin(async move {
-            let caller = caller.await.map_err(ApiError::from);
+            let caller = caller.await.map_err(ApiError::from).and_then(|caller| repeat.map(|()| caller));
             let begin = |caller| Ok((MeteredCall::begin(&connection.client, &caller, request.uri().path())?, caller));
             match caller.and_then(begin) {
                 Ok((call, caller)) => handle(Caller { origin, ..caller }, call, request, &connection).await,
