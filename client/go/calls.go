@@ -232,6 +232,9 @@ func (c *calls) exchange(ctx context.Context, method *method, request, response 
 		if f == nil {
 			return nil
 		}
+		if f.repeatsAtOnce {
+			continue
+		}
 		f.keepCause(previous)
 		previous = f
 		maybeApplied = maybeApplied || method.identity != nil && !f.noSideEffects

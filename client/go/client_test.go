@@ -2,6 +2,7 @@
 package millstream_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strconv"
@@ -21,6 +23,9 @@ import (
 	"millstream"
 	"millstream/millstreamtest"
 )
+
+// nodeProgram is found before the environment is cleared.
+var nodeProgram = must(exec.LookPath(cmp.Or(os.Getenv("MILLSTREAM_NODE"), "millstream-node")))
 
 func TestMain(m *testing.M) {
 	node := must(millstreamtest.StartNode())

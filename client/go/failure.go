@@ -39,6 +39,10 @@ type failure struct {
 	retryDelay    time.Duration
 	// It tells only that the time is up.
 	isTimeout bool
+	// The node has named its cluster, and expects the call again.
+	repeatsAtOnce bool
+	// What the last answer of a node says about the failed connections after it.
+	lastingCause string
 }
 
 func (f *failure) Error() string {
@@ -63,6 +67,12 @@ func classify(address string, err error, wasSent bool) *failure {
 		}
 	}
 	switch {
+	case f.reason == "NO_LEADER":
+		// Without a majority, most connections fail, and only the other nodes name the cause.
+		f.lastingCause = "a node knew no leader: check that a majority of the nodes runs"
+	case f.metadata["other_cluster"] != "":
+		f.message = address + ": " + f.message
+		f.lastingCause = f.message
 	case f.reason != "":
 	case strings.Contains(f.message, "HTTP status code received from server: 413"):
 		f.message = address + ": a proxy refused the request as too large (HTTP 413); raise its limit for bodies"
@@ -77,16 +87,15 @@ func classify(address string, err error, wasSent bool) *failure {
 
 // keepCause adds the cause of the previous attempt, if this one says less.
 func (f *failure) keepCause(previous *failure) {
-	const lacksLeader = "; a node knew no leader: check that a majority of the nodes runs"
 	switch {
 	case previous == nil:
 	case f.isTimeout && previous.isTimeout:
 		f.message = previous.message
 	case f.isTimeout:
 		f.message += "; before that: " + previous.message
-	case f.reason == "" && (previous.reason == "NO_LEADER" || strings.HasSuffix(previous.message, lacksLeader)):
-		// Without a majority, most connections fail, and only the other nodes name the cause.
-		f.message += lacksLeader
+	case f.reason == "" && previous.lastingCause != "":
+		f.lastingCause = previous.lastingCause
+		f.message += "; " + f.lastingCause
 	}
 }
 

@@ -40,6 +40,8 @@ type transport struct {
 	authorization string
 	tls           *tls.Config
 	isClosed      bool
+	// Names the cluster with which this client stays. The node decides.
+	cluster string
 }
 
 func newTransport(options Options) (_ *transport, err error) {
@@ -58,7 +60,7 @@ func newTransport(options Options) (_ *transport, err error) {
 			return nil, err
 		}
 	}
-	t.current = t.addresses[0]
+	t.current, t.cluster = t.addresses[0], "new"
 	return t, nil
 }
 
@@ -67,6 +69,7 @@ type attempt struct {
 	*connection
 	transport     *transport
 	authorization string
+	cluster       string
 }
 
 func (t *transport) nextAttempt() (attempt, error) {
@@ -87,15 +90,16 @@ func (t *transport) nextAttempt() (attempt, error) {
 		}
 		t.connections[t.current] = c
 	}
-	return attempt{c, t, t.authorization}, nil
+	return attempt{c, t, t.authorization, t.cluster}, nil
 }
 
-func (a attempt) withLogin(ctx context.Context) context.Context {
+func (a attempt) withMetadata(ctx context.Context) context.Context {
 	// The caller's own metadata is meant for other services, and may have their credentials.
-	if a.authorization == "" {
-		return metadata.NewOutgoingContext(ctx, nil)
+	own := metadata.MD{"millstream-cluster": {a.cluster}}
+	if a.authorization != "" {
+		own.Set("authorization", a.authorization)
 	}
-	return metadata.NewOutgoingContext(ctx, metadata.MD{"authorization": {a.authorization}})
+	return metadata.NewOutgoingContext(ctx, own)
 }
 
 // encodedRequests is the codec for requests that are encoded once for all attempts.
@@ -117,7 +121,7 @@ func (a attempt) unary(ctx context.Context, method *method, body []byte, respons
 			last = last.Add(downloadTimeMax)
 		}
 	}
-	limited, cancel := context.WithDeadline(a.withLogin(ctx), last)
+	limited, cancel := context.WithDeadline(a.withMetadata(ctx), last)
 	defer cancel()
 	if deadline.Before(last) {
 		defer time.AfterFunc(time.Until(deadline), func() {
@@ -157,6 +161,14 @@ func (a attempt) failed(ctx context.Context, err error, wasSent bool) *failure {
 	t := a.transport
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if named := f.metadata["cluster"]; named != "" && named != a.cluster {
+		// Of concurrent attempts, the first one decides.
+		if t.cluster == a.cluster {
+			t.cluster = named
+		}
+		f.repeatsAtOnce = true
+		return f
+	}
 	switch f.reason {
 	case "UNAUTHENTICATED":
 		t.renewPassword()

@@ -35,6 +35,9 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if w.forgetCall() || ctx.Err() != nil {
 			return nil
 		}
+		if f.repeatsAtOnce {
+			continue
+		}
 		if hasStarted {
 			hasConnected, failures, previous, reportedAt = true, 0, nil, time.Time{}
 		}
@@ -60,7 +63,7 @@ func (w *worker) stayConnected(ctx context.Context) error {
 // serve processes the responses of one call until it ends. The first one must arrive within the limit.
 func (w *worker) serve(ctx context.Context, attempt attempt, limit time.Duration) (hasStarted bool, _ *failure) {
 	defer attempt.begin(0)()
-	callContext, cancel := context.WithCancel(attempt.withLogin(ctx))
+	callContext, cancel := context.WithCancel(attempt.withMetadata(ctx))
 	defer cancel()
 	// A node can answer health checks without serving calls.
 	timer := time.AfterFunc(limit, cancel)

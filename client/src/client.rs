@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use millstream_proto::v1 as pb;
 use tokio::time::Instant;
 
+use crate::call::known_cluster::KnownCluster;
 use crate::call::message::Request;
 use crate::call::retry;
 use crate::call::session::Lane;
@@ -87,6 +88,9 @@ impl fmt::Debug for ClientOptions {
 }
 
 /// A handle to a cluster. Clones share connections, sessions and the known leader.
+///
+/// A client stays with the first cluster that answers it, and follows only those that are restored or promoted from it. Nodes of other
+/// clusters count as [unavailable](Error::Unavailable).
 #[derive(Clone)]
 pub struct Client {
     pub(crate) shared: Arc<Shared>,
@@ -104,6 +108,7 @@ type ErrorCallback = Arc<dyn Fn(&Error) + Send + Sync>;
 
 pub(crate) struct Shared {
     pub(crate) endpoints: Endpoints,
+    pub(crate) cluster: KnownCluster,
     pub(crate) pool: Pool,
     pub(crate) sessions: bool,
     /// For calls that do not wait.
@@ -124,6 +129,7 @@ impl Client {
         let connector = clear_text::guard(&endpoints, &parsed, connector)?;
         let shared = Shared {
             endpoints: parsed,
+            cluster: KnownCluster::new(),
             pool: Pool::new(connector, connect_timeout),
             sessions,
             quick: Lane::default(),

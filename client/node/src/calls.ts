@@ -156,6 +156,7 @@ export class Calls {
           return fromBinary<M['output']>(method.output, await transport.unary(node, method, body, deadline, overtime, signal));
         } catch (failure) {
           if (!(failure instanceof Failure)) throw failure;
+          if (failure.repeatsAtOnce) continue;
           previous = failure.after(previous);
           maybeApplied ||= writes && !failure.noSideEffects;
           // A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.

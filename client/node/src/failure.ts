@@ -31,12 +31,14 @@ export class Failure extends Error {
   retryable = true;
   noSideEffects = true;
   retryDelayMs = 0;
+  /** The node has named its cluster, and expects the call again. */
+  repeatsAtOnce = false;
   /** It tells only that time has passed. */
   #isTimeout = false;
   /** For a timeout: the message of the last attempt that failed for another reason. */
   #cause?: string;
-  /** No node has answered this attempt, and the last answer was NO_LEADER. */
-  #lacksLeader = false;
+  /** If no node has answered this attempt: the last one that a node has answered. */
+  #answered?: Failure;
 
   /** Returns the failure of an attempt that had no time to be sent. */
   static timeout(message: string): Failure {
@@ -53,6 +55,7 @@ export class Failure extends Error {
     if (known) {
       failure.reason = info.reason as Reason;
       failure.metadata = info.metadata;
+      if (info.metadata.other_cluster) failure.message = `${address}: ${failure.message}`;
       failure.retryable = known.retryable;
       failure.noSideEffects = known.noSideEffects;
       failure.retryDelayMs = retry?.retryDelay ? durationMs(retry.retryDelay) : 0;
@@ -70,15 +73,18 @@ export class Failure extends Error {
   /** Keeps the cause of the previous attempt if this one has only run out of time, or has met a node that is down. */
   after(previous: Failure | undefined): this {
     if (previous && this.#isTimeout) this.#cause = previous.#isTimeout ? previous.#cause : previous.message;
-    if (previous && this.reason === 'UNSPECIFIED') this.#lacksLeader = previous.reason === 'NO_LEADER' || previous.#lacksLeader;
+    if (previous && this.reason === 'UNSPECIFIED') this.#answered = previous.reason === 'UNSPECIFIED' ? previous.#answered : previous;
     return this;
   }
 
   /** Returns the error of a call that ends with this attempt. `maybeApplied`: any attempt may have changed data. */
   toError(maybeApplied: boolean): MillstreamError {
     const { reason, metadata, retryable, retryDelayMs } = this;
+    const answered = retryable ? this.#answered : undefined;
+    // That says more than the failed connections to the client's own cluster.
+    if (answered?.metadata.other_cluster) return answered.toError(maybeApplied);
     let message = this.#cause ? `${this.message}; before that: ${this.#cause}` : this.message;
-    if (retryable && this.#lacksLeader) message += '; a node knew no leader: check that a majority of the nodes runs';
+    if (answered?.reason === 'NO_LEADER') message += '; a node knew no leader: check that a majority of the nodes runs';
     if (retryDelayMs > 1000) message += `; try again in ${Math.ceil(retryDelayMs / 1000)} s`;
     if (maybeApplied && (retryable || INCONCLUSIVE.has(reason))) return new OutcomeUnknownError(message, reason, metadata);
     return retryable ? new UnavailableError(message, reason, metadata) : refusal(message, reason, metadata);

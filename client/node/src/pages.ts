@@ -96,6 +96,8 @@ export function tail(calls: Calls, stream: string, options: TailOptions): AsyncG
       return [toEntries(page.entries), { case: 'after', value: page.nextAfter! }];
     } catch (error) {
       if (position === first || !(error instanceof UnavailableError)) throw error;
+      // Unlike an outage, this does not end by itself.
+      if (error.metadata.other_cluster) console.error('millstream: stream %s: the tail keeps trying: %s', stream, error.message);
       return [[], position];
     }
   });

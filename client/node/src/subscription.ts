@@ -91,6 +91,7 @@ export class Subscription {
         if (this.#isClosed) return;
         this.transport.checkActive(signal);
         if (!(failure instanceof Failure)) throw failure;
+        if (failure.repeatsAtOnce) continue;
         if (!failure.retryable) throw failure.toError(false);
         this.transport.moveOn(node, failure);
         if (hadStarted) {

@@ -15,6 +15,9 @@ const AVOID_MS = 30_000;
 /** The time between two checks whether a late response still arrives. */
 const OVERTIME_CHECK_MS = 1000;
 
+/** The metadata that name the cluster with which this client stays. The node decides. */
+const CLUSTER = 'millstream-cluster';
+
 /** How much longer than its deadline an attempt may take, because of a slow link. */
 export interface Overtime {
   requestMs: number;
@@ -37,6 +40,7 @@ export class Transport {
     this.#nodes = addresses.map((address) => new Connection(address, tls));
     this.current = this.#nodes[0]!;
     this.#login = login;
+    this.#metadata.set(CLUSTER, 'new');
     if (login) this.#metadata.set('authorization', login.authorization);
   }
 
@@ -44,8 +48,15 @@ export class Transport {
   classifier(node: Connection): (ended: StatusObject) => Failure {
     const login = this.#login;
     const sent = login?.authorization;
+    const [sentCluster] = this.#metadata.get(CLUSTER);
     return (ended) => {
       const failure = node.failureOf(ended);
+      const { cluster } = failure.metadata;
+      if (cluster && cluster !== sentCluster) {
+        // Of concurrent attempts, the first one decides.
+        if (this.#metadata.get(CLUSTER)[0] === sentCluster) this.#metadata.set(CLUSTER, cluster);
+        failure.repeatsAtOnce = true;
+      }
       if (login && failure.reason === 'UNAUTHENTICATED') {
         login.renew();
         this.#metadata.set('authorization', login.authorization);

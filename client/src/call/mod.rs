@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 mod full_stream;
 mod holds;
+pub(crate) mod known_cluster;
 pub(crate) mod message;
 pub(crate) mod retry;
 pub(crate) mod rpc;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::HeaderValue;
 use millstream_proto::reasons::{self, Traits};
 use millstream_proto::v1::{self as pb, ErrorReason};
 use tokio::time::Instant;
@@ -15,6 +16,7 @@ use tonic_types::StatusExt;
 
 use super::backoff::Backoff;
 use super::holds::Holds;
+use super::known_cluster::OTHER_CLUSTER;
 use super::message::Request;
 use super::session::{Lane, Ticket};
 use crate::error::with_option_name;
@@ -77,6 +79,7 @@ impl Client {
         let mut maybe_applied = false;
         let mut last_error: Option<LastError> = None;
         let mut holds = Holds::default();
+        let mut has_met_other_cluster = false;
         loop {
             if !maybe_applied {
                 key_deadline = has_key.then(|| Instant::now() + KEY_RETRY_TIME);
@@ -84,8 +87,10 @@ impl Client {
                 return Err(final_error(maybe_applied, last_error));
             }
             let address = endpoints.pick(any_node);
-            let failure = match self.attempt(&address, request, deadline).await {
-                Ok(response) => {
+            let cluster = self.shared.cluster.get();
+            let failure = match self.attempt(&address, Some(&cluster), request, deadline).await {
+                Ok(None) => continue,
+                Ok(Some(response)) => {
                     if self.fails_if_held && mutates {
                         self.shared.has_written.store(true, Ordering::Relaxed);
                     }
@@ -96,6 +101,11 @@ impl Client {
             let mut pause = true;
             let is_unreachable = matches!(failure, AttemptError::NotSent(_));
             let problem = match failure {
+                AttemptError::Refused { traits, message, metadata } if metadata.contains_key(OTHER_CLUSTER) => {
+                    has_met_other_cluster = true;
+                    endpoints.move_on(&address);
+                    LastError { reason: Some(traits.reason), message: format!("{address}: {message}") }
+                }
                 AttemptError::NotSent(message) => {
                     endpoints.move_on(&address);
                     LastError { reason: None, message }
@@ -165,7 +175,7 @@ impl Client {
             let lacks_leader = last_error.as_ref().is_some_and(|last| last.reason == Some(ErrorReason::NoLeader));
             let says_less = match problem.reason {
                 Some(reason) => reason == ErrorReason::NotLeader,
-                None if is_unreachable && lacks_leader => true,
+                None if is_unreachable && (lacks_leader || has_met_other_cluster) => true,
                 None => !maybe_applied && (!holds.is_empty() || self.discovers && !endpoints.list().contains(&address)),
             };
             if last_error.is_none() || !says_less {
@@ -197,7 +207,7 @@ impl Client {
         }
     }
 
-    /// Makes one attempt at one node, without retries. Boxed like [`Client::call_any`].
+    /// Makes one attempt at one node of any cluster, without retries. Boxed like [`Client::call_any`].
     pub(crate) fn send_once<'a>(
         &'a self,
         address: &'a Address,
@@ -205,7 +215,9 @@ impl Client {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         Box::pin(async move {
-            self.attempt(address, request, deadline).await.map_err(|failure| match failure {
+            let response = self.attempt(address, None, request, deadline).await;
+            // Only an attempt that names a cluster must be repeated.
+            response.map(Option::unwrap_or_default).map_err(|failure| match failure {
                 AttemptError::NotSent(message) => Error::Unavailable { reason: None, message },
                 AttemptError::Lost(message) if request.mutates() => Error::OutcomeUnknown { message },
                 AttemptError::Lost(message) => Error::Unavailable { reason: None, message },
@@ -218,12 +230,14 @@ impl Client {
         })
     }
 
+    /// Returns `None` if the node has named its cluster, and expects the request again.
     async fn attempt(
         &self,
         address: &Address,
+        cluster: Option<&HeaderValue>,
         request: &dyn Request,
         deadline: Instant,
-    ) -> Result<Bytes, AttemptError> {
+    ) -> Result<Option<Bytes>, AttemptError> {
         let connecting = tokio::time::timeout_at(deadline, self.shared.pool.get(address)).await;
         let connection = match connecting {
             Ok(Ok(connection)) => connection,
@@ -238,7 +252,7 @@ impl Client {
         let deadline = if allows_overtime { deadline + keep_alive::upload_time(body.len()) } else { deadline };
         let timeout = node_timeout(deadline.saturating_duration_since(Instant::now()));
         let authorization = self.authorization();
-        let sent = grpc::send(&connection, request.path(), authorization.as_ref(), Some(timeout), body);
+        let sent = grpc::send(&connection, request.path(), authorization.as_ref(), cluster, Some(timeout), body);
         let mut response = pin!(async { sent?.unary().await });
         let mut result = tokio::time::timeout_at(deadline, &mut response).await;
         while result.is_err()
@@ -253,8 +267,9 @@ impl Client {
                 if let Some(leader) = metadata.get(LEADER_METADATA).and_then(|leader| leader.to_str().ok()) {
                     self.shared.endpoints.suggest(leader);
                 }
-                Ok(response)
+                Ok(Some(response))
             }
+            Ok(Err(error)) if cluster.is_some_and(|sent| self.shared.cluster.learn(sent, &error)) => Ok(None),
             Ok(Err(error)) => {
                 self.discover_from(&error);
                 let failure = classify(error);

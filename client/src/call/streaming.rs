@@ -51,8 +51,15 @@ impl Client {
         let connection =
             connection.map_err(|_| Error::Deadline)?.map_err(|message| Error::Unavailable { reason: None, message })?;
         let authorization = self.authorization();
-        let sent = grpc::send(&connection, path, authorization.as_ref(), None, body).map_err(query_error)?;
-        let response = tokio::time::timeout(SILENCE_MAX, sent.response()).await.map_err(|_| Error::Deadline)?;
+        let response = loop {
+            let cluster = self.shared.cluster.get();
+            let sent = grpc::send(&connection, path, authorization.as_ref(), Some(&cluster), None, body.clone());
+            let response = tokio::time::timeout(SILENCE_MAX, sent.map_err(query_error)?.response()).await;
+            match response.map_err(|_| Error::Deadline)? {
+                Err(error) if self.shared.cluster.learn(&cluster, &error) => {}
+                response => break response,
+            }
+        };
         let (metadata, messages) = response
             .inspect_err(|error| self.discover_from(error))
             .map_err(|error| self.retry_if_renewed(authorization.as_ref(), query_error(error)))?;

@@ -187,10 +187,18 @@ async fn open(
         })?;
         let authorization = client.authorization();
         let failed = |error| failed(&client, &address, connection.number, authorization.as_ref(), error);
-        let (sent, mut requests) = grpc::open(&connection, PATH, authorization.as_ref(), None).map_err(failed)?;
         let max_entries = start.max_entries;
-        requests.send(&request(Sent::Start(start)));
-        let (metadata, mut responses) = sent.response().await.map_err(failed)?;
+        let start = request(Sent::Start(start));
+        let (requests, (metadata, mut responses)) = loop {
+            let cluster = client.shared.cluster.get();
+            let opened = grpc::open(&connection, PATH, authorization.as_ref(), Some(&cluster), None);
+            let (sent, mut requests) = opened.map_err(failed)?;
+            requests.send(&start);
+            match sent.response().await {
+                Err(error) if client.shared.cluster.learn(&cluster, &error) => {}
+                response => break (requests, response.map_err(failed)?),
+            }
+        };
         client.discover(&metadata);
         let Received::Started(started) = receive(&mut responses, failed).await? else {
             return Err(protocol_error("the node did not start the call"));

@@ -21,6 +21,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// A timeout has at most eight digits.
 const TIMEOUT_SECONDS_MAX: u64 = 99_999_999;
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+const CLUSTER: HeaderName = HeaderName::from_static("millstream-cluster");
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const AGENT: HeaderValue = HeaderValue::from_static(concat!("millstream-client/", env!("CARGO_PKG_VERSION")));
 
@@ -64,13 +65,14 @@ pub(crate) fn send(
     connection: &Connection,
     path: &'static str,
     authorization: Option<&HeaderValue>,
+    cluster: Option<&HeaderValue>,
     timeout: Option<Duration>,
     body: Vec<u8>,
 ) -> Result<Sent, CallError> {
     if connection.keep_alive.must_identify_before(body.len()) {
         tokio::spawn(check_health(connection)?.unary());
     }
-    let (mut sent, mut requests) = open(connection, path, authorization, timeout)?;
+    let (mut sent, mut requests) = open(connection, path, authorization, cluster, timeout)?;
     sent.call.sent(body.len());
     requests.write(body, true);
     Ok(sent)
@@ -78,7 +80,7 @@ pub(crate) fn send(
 
 /// Sends a health check, which needs no user, and whose response names the node.
 pub(super) fn check_health(connection: &Connection) -> Result<Sent, CallError> {
-    let (sent, mut requests) = open(connection, "/grpc.health.v1.Health/Check", None, None)?;
+    let (sent, mut requests) = open(connection, "/grpc.health.v1.Health/Check", None, None, None)?;
     requests.write(body(&()), true);
     Ok(sent)
 }
@@ -88,6 +90,7 @@ pub(crate) fn open(
     connection: &Connection,
     path: &'static str,
     authorization: Option<&HeaderValue>,
+    cluster: Option<&HeaderValue>,
     timeout: Option<Duration>,
 ) -> Result<(Sent, Requests), CallError> {
     let mut request = http::Request::new(());
@@ -99,6 +102,9 @@ pub(crate) fn open(
     headers.insert(USER_AGENT, AGENT);
     if let Some(authorization) = authorization {
         headers.insert(AUTHORIZATION, authorization.clone());
+    }
+    if let Some(cluster) = cluster {
+        headers.insert(CLUSTER, cluster.clone());
     }
     if let Some(timeout) = timeout
         && let Ok(timeout) = format!("{}S", timeout.as_secs().min(TIMEOUT_SECONDS_MAX)).try_into()

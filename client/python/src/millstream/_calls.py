@@ -90,7 +90,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
     began = time.monotonic()
     wait_end = began + wait_of(request)
     # Without a majority, most connections fail, and only the other nodes name the cause.
-    lacks_leader = False
+    cause: str | None = None
     while True:
         address = transport.address
         try:
@@ -100,11 +100,13 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
                 raise OutcomeUnknownError("the client was closed during the call") from None
             raise
         except Failure as failure:
+            if failure.repeats_at_once and time.monotonic() < deadline:
+                continue
             transport.add_cause(failure, began)
             if failure.reason is not Reason.UNSPECIFIED:
-                lacks_leader = failure.reason is Reason.NO_LEADER
-            elif lacks_leader and failure.retryable:
-                failure.add_hint("a node knew no leader: check that a majority of the nodes runs")
+                cause = failure.lasting_cause()
+            elif cause and failure.retryable:
+                failure.add_hint(cause)
             elif failure.timed_out and isinstance(request, WaitingRequest | stream_service_pb2.RangeRequest):
                 failure.add_hint("for large entries on a slow link, raise Options.timeout")
             maybe_applied |= writes and not failure.no_side_effects

@@ -247,6 +247,7 @@ class AsyncConsumer:
         began = time.monotonic()
         first_deadline: float | None = began + self._timeout
         delays = pauses()
+        cause: str | None = None
         try:
             while True:
                 address = self._transport.address
@@ -256,11 +257,17 @@ class AsyncConsumer:
                 except Failure as failure:
                     if self._closing:
                         return
+                    if failure.repeats_at_once:
+                        continue
                     is_missing = failure.reason in (Reason.STREAM_NOT_FOUND, Reason.GROUP_NOT_FOUND)
                     if is_missing or "needs a policy with a lease" in str(failure):
                         failure.add_hint(f"call declare_queue({self._start.stream!r}, {self._start.group!r}) first")
                     if self._call is not None:
-                        first_deadline, delays, began = None, pauses(), time.monotonic()
+                        first_deadline, delays, began, cause = None, pauses(), time.monotonic(), None
+                    if failure.reason is not Reason.UNSPECIFIED:
+                        cause = failure.lasting_cause()
+                    elif cause and failure.retryable:
+                        failure.add_hint(cause)
                     self._transport.add_cause(failure, began)
                     pause = max(next(delays), min(failure.retry_delay, REPORT_SECONDS))
                     if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):

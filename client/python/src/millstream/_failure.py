@@ -64,6 +64,8 @@ class Failure(Exception):
 
     timed_out = False
     """The failure only says that the time is up."""
+    repeats_at_once = False
+    """The node has named its cluster, and expects the call again."""
 
     def __init__(self, address: str, call: grpc.Call, closed_because: str | None = None) -> None:
         code, details = call.code(), call.details() or ""
@@ -97,6 +99,14 @@ class Failure(Exception):
             self.retryable, self.no_side_effects = traits.retryable, traits.no_side_effects
             if needs_newer_nodes(self):
                 self.add_hint(_UPGRADE)
+            if "other_cluster" in self.metadata:
+                self.args = (f"{address}: {self}",)
+
+    def lasting_cause(self) -> str | None:
+        """Returns what this answer of a node says about the failed connections after it."""
+        if self.reason is Reason.NO_LEADER:
+            return "a node knew no leader: check that a majority of the nodes runs"
+        return str(self) if "other_cluster" in self.metadata else None
 
     def add_hint(self, hint: str) -> None:
         """Appends a next step to the message."""

@@ -45,6 +45,9 @@ _LARGE_REQUEST_BYTES = 32 << 10
 # The calls whose responses can be large.
 _PAGES = ("/Range", "/History", "/Read", "/ReadGroup", "/ListScheduled", "/GetString", "/GetHashFields")
 
+# The metadata that name the cluster with which this client stays. The node decides.
+_CLUSTER = "millstream-cluster"
+
 _Metadata = tuple[tuple[str, str], ...]
 
 
@@ -149,7 +152,8 @@ class Transport:
         # When the last attempt failed for a known cause, and that cause.
         self._cause = (-1.0, "")
         self._user, self._password = options.user, options.password
-        self._metadata = _login(self._user, self._password)
+        self._login = _login(self._user, self._password)
+        self._cluster = "new"
         self._connections: dict[str, _Connection] = {}
         self._ports: dict[str, Port] = {}
         self._process = current_process()
@@ -214,12 +218,22 @@ class Transport:
                 # A file can be missing or empty while it is replaced.
                 self._tls_problem = f"the earlier certificates were used, because of {error}"
 
+    def _metadata(self) -> _Metadata:
+        return ((_CLUSTER, self._cluster), *self._login)
+
     def _failure(self, connection: _Connection, sent: _Metadata, call: Any) -> Failure:
         failure = Failure(connection.address, call, connection.problem)
+        (_, sent_cluster), sent_login = sent[0], sent[1:]
+        if failure.metadata.get("cluster", sent_cluster) != sent_cluster:
+            # Of concurrent attempts, the first one decides.
+            if self._cluster == sent_cluster:
+                self._cluster = failure.metadata["cluster"]
+            failure.repeats_at_once = True
+            return failure
         if failure.reason is Reason.UNAUTHENTICATED and isinstance(self._password, PasswordFromFile):
             self._password = self._password.renewed()
-            self._metadata = _login(self._user, self._password)
-            if self._metadata != sent:
+            self._login = _login(self._user, self._password)
+            if self._login != sent_login:
                 failure.retryable = True
                 failure.add_hint("the next attempt has the new password")
         if failure.reason is Reason.UNSPECIFIED and failure.retryable:
@@ -244,7 +258,7 @@ class Transport:
     async def unary(self, address: str, path: str, request: bytes, timeout: float) -> bytes:
         """Makes one attempt. Raises Failure."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
-        connection, metadata = self._connection(address), self._metadata
+        connection, metadata = self._connection(address), self._metadata()
         overdue: asyncio.TimerHandle
 
         def on_end(call: Any) -> None:
@@ -289,7 +303,7 @@ class Transport:
     def stream(self, address: str, path: str) -> Stream:
         connection = self._connection(address)
         method: Any = connection.channel.stream_stream(path)
-        metadata = self._metadata
+        metadata = self._metadata()
         return Stream(partial(method, metadata=metadata), connection.watch, partial(self._failure, connection, metadata))
 
     def close(self) -> None:

@@ -46,7 +46,7 @@ async fn serve() -> (Arc<Connection>, Calls) {
 }
 
 fn call(connection: &Connection) -> Result<Sent, CallError> {
-    send(connection, "/Service/Method", None, Some(Duration::MAX), body(&7_u32))
+    send(connection, "/Service/Method", None, None, Some(Duration::MAX), body(&7_u32))
 }
 
 /// Answers the next call with these frames of data, and a status in the trailers.
