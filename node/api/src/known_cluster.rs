@@ -51,6 +51,8 @@ fn judge(own: &Own<'_>, known: &str, path: &str) -> Verdict {
         return match (own.id.is_empty(), own.hold) {
             // An operator must reach a node that has no cluster yet, and a hold explains itself.
             (true, Some(_)) => Verdict::Serve,
+            // The client must be free to use the earlier cluster, which the operator will probably restore.
+            (false, Some((HoldKind::Empty, _))) => Verdict::Serve,
             (true, None) if path.starts_with("/millstream.admin.") => Verdict::Serve,
             (true, None) => Verdict::Repeat(Unavailable::NoLeader.into()),
             // A held copy may never be released, so it must not keep the client from the original.
@@ -99,6 +101,7 @@ mod tests {
             (ID, STANDBY, "00000000000000aa.7", Verdict::Serve),
             (ID, STANDBY, "00000000000000aa.8", held()),
             (ID, STANDBY, "00000000000000bb.7", Verdict::Refuse(ApiError::unrelated_cluster())),
+            (ID, Some((HoldKind::Empty, "advice")), "new", Verdict::Serve),
             ("", None, "new", Verdict::Repeat(Unavailable::NoLeader.into())),
             ("", None, "00000000000000aa.7", Verdict::Refuse(Unavailable::NoLeader.into())),
             ("", STANDBY, "new", Verdict::Serve),
