@@ -188,7 +188,7 @@ generate_python_stubs "$work/python-package" --grpc_python_out="$work/python-pac
 ln -s "$CLUSTER_ROOT/proto" "$work/proto"
 
 tests=(test_checker)
-result=0
+result=0 has_contract=false
 for part in "${parts[@]}"; do
   if [[ $part =~ ^(go|java|proto|abilities|contract)$ ]] && ! can_install_compilers; then
     cluster_say "skipped: $part, which needs micromamba and Debian 12 or newer"
@@ -197,10 +197,16 @@ for part in "${parts[@]}"; do
   fi
   command=()
   prepare "$part"
-  if ((${#command[@]} > 0)); then printf '%s\n' "${command[@]}" >"$work/$part.command"; else tests+=("test_$part"); fi
+  if ((${#command[@]} > 0)); then
+    printf '%s\n' "${command[@]}" >"$work/$part.command"
+  elif [[ $part == contract ]]; then
+    has_contract=true
+  else
+    tests+=("test_$part")
+  fi
 done
 if compgen -G "$work/*.command" >/dev/null; then tests+=(test_examples test_moves test_scenario); fi
 
 run_tests -m unittest --verbose "${tests[@]}"
-if [[ ${tests[*]} == *test_contract* ]]; then run_tests "$suite/contract/suite.py" --clients="$clients" --rows="$rows"; fi
+if $has_contract; then run_tests "$suite/contract/suite.py" --clients="$clients" --rows="$rows"; fi
 exit "$result"
