@@ -161,6 +161,7 @@ fn an_emptied_archive_is_filled_again_and_an_idle_cluster_uploads_only_heartbeat
 fn two_clusters_at_one_location_notice_each_other() {
     let (mut first, store) = start(1);
     let second = Cluster::start(1, with_archive(&store));
+    assert_eq!(super::expectations::accept(&second, pb::AcceptableProblem::EmptyStart), Ok(true));
     wait_until_restorable(&second);
     for (writer, other) in [(&second, &first), (&first, &second)] {
         write(writer, &["XADD s * f v"]);
