@@ -141,6 +141,7 @@ case_lost_majority() {
   lose_volumes 0 1 -- kubectl delete --wait=false "pvc/data-$name"-{0,1} "pod/$name"-{0,1}
   wait_for has_logged 0 "no cluster is formed until all initial members answer"
   manual operations/kubernetes-backup.md "A lost majority"
+  wait_for is_released
   wait_for has_nodes 3
   application_progress
   refuses_rollback
@@ -188,6 +189,7 @@ case_lost_password() {
   # The file of another case may exist.
   manual operations/kubernetes-backup.md "A lost majority" \
     's/last.backup/password.backup/; s/restore.file=[a-z.]*/&,restore.withoutUsers=true/'
+  wait_for is_released
   wait_for has_nodes 3
   [[ $(entries) == "$before" ]] || cluster_fail "entries are missing"
 }
@@ -214,6 +216,7 @@ case_backup_file() {
   kubectl delete job "$name-restore" >/dev/null
 
   manual operations/kubernetes-backup.md "From a file"
+  wait_for is_released
   wait_for has_nodes 3
   [[ $(entries) == "$before" ]] || cluster_fail "the cluster should have the entries of the backup"
 }
@@ -240,6 +243,7 @@ case_archive() {
   refuses "$restore" "data-$name-0 exists"
   manual operations/kubernetes-backup.md "Restore"
   manual operations/kubernetes-backup.md "From the archive" "s|restore.point=latest|$restore|"
+  wait_for is_released
   wait_for has_nodes 3
   [[ $(entries) == "$before" ]] || cluster_fail "entries are missing"
   refuses_rollback

@@ -76,7 +76,7 @@ assert archive_flags <= set(node["spec"]["containers"][0]["args"])
 assert "--archive-virtual-hosted" in node["spec"]["containers"][0]["args"]
 
 restore_from = "--restore-from=s3://old/streams?region=west&credentials-file=/etc/millstream/restore-credentials"
-restore_flags = {"--restore=before-index:7", restore_from, "--source-cluster=0123", "--restore-hold"}
+restore_flags = {"--restore=before-index:7", restore_from, "--source-cluster=0123"}
 assert restore_flags <= set(node["spec"]["containers"][0]["args"])
 restore_keys = {"name": "old-keys", "items": [{"key": "credentials", "path": "restore-credentials"}]}
 volumes = {volume["name"]: volume for volume in node["spec"]["volumes"]}

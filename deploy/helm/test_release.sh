@@ -115,6 +115,9 @@ pods() { kubectl get pods -l "$nodes" -o json | jq --raw-output '.items[].metada
 claims() { kubectl get pvc -l "$nodes" -o json | jq --raw-output '.items[].metadata | .uid + .deletionTimestamp' | sort; }
 has_no_pods() { [[ -z $(pods) ]]; }
 
+# A restored cluster is held if the application has left a lease.
+is_released() { millstream cluster release && millstream cluster health; }
+
 # Whether there are $1 pods, all are ready and have a vote, and the cluster is healthy.
 has_nodes() {
   local status

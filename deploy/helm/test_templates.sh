@@ -32,7 +32,7 @@ YAML
 }
 
 case_templates() {
-  local values=$here/fixtures/values.yaml objects
+  local values=$here/fixtures/values.yaml objects job setting
   helm lint --strict "$chart" --values "$values" --set podMonitor.enabled=true >/dev/null
   render --values "$values" | kubectl create --dry-run=server -f - -o json | jq --slurp '{items: .}' | python3 "$here/test_objects.py"
   # The longest name of a release.
@@ -56,6 +56,11 @@ case_templates() {
   objects=$(render --set serviceAccount.name=own,restore.file=s3://bucket/streams)
   [[ $objects == *'serviceAccountName: "own"'* && $objects != *'kind: ServiceAccount'* ]] ||
     cluster_fail "a restore should use the existing account"
+  for job in restore backup-from-claim; do
+    [[ $job == restore ]] && setting=restore.file=daily.backup || setting=replicas=0,backup.fromClaim=data
+    objects=$(render --set "backup.existingClaim=backups,archive.url=s3://bucket/streams,archive.region=west,$setting" -s "templates/$job.yaml")
+    [[ $objects == *--archive=s3://bucket/streams*--archive-region=west* ]] || cluster_fail "$job should reach the offloaded entries"
+  done
   [[ $(render --set replicas=0) != *scale-down* ]] || cluster_fail "stopping the nodes should remove no member"
 
   # The console is off by default, and a rule for it opens nothing then.

@@ -154,7 +154,7 @@ backup:
 # See "Restore" in docs/operations/kubernetes-backup.md.
 restore:
   # Nodes with empty volumes restore this point of the archive, and form a new cluster: latest, before:TIME, before-index:N or
-  # index:N. The next four values belong to it.
+  # index:N. The next three values belong to it.
   point: ""
   # The s3:// URL of that archive, which may have its own region and endpoint. Empty: archive.url.
   from: ""
@@ -162,8 +162,6 @@ restore:
   existingSecret: ""
   # The id of the cluster, if the archive has several.
   sourceCluster: ""
-  # The cluster serves only reads until `millstream cluster release`.
-  hold: false
 
   # A file on backup.existingClaim, or the s3:// URL of an archive. While this is set, the chart has no nodes, but a job that fills
   # the volume of the first one.

@@ -218,9 +218,11 @@ class Sites(unittest.TestCase):
         old = self.site("first", count=1).start_all()
         application = self.application(old)
         stored = set(application.acknowledged.copy())
+        # A restore holds data that has a deadline.
+        old.call("SET", "lock", 1, "EX", 3600)
         stop(old)
 
-        nodes = self.site("second", "--restore=latest", f"--restore-from={self.url('first')}", "--restore-hold")
+        nodes = self.site("second", "--restore=latest", f"--restore-from={self.url('first')}")
         nodes.initial_members.remove(3)
         start(nodes, 1, 2).wait_for_problem("is held")
         ports = {"listen": nodes.grpc_ports, "peer-listen": nodes.peer_ports, "resp-listen": nodes.resp_ports}

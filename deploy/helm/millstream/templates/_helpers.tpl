@@ -190,7 +190,37 @@ resources:
     storage: {{ .Values.persistence.size }}
 {{- end }}
 
-{{- /* The flags with which nodes and the job of a restore reach the object store. */}}
+{{- /* The flags that name the archive of the cluster. */}}
+{{- define "millstream.ownArchiveArgs" -}}
+{{- if (.Values.archive).url }}
+- {{ printf "--archive=%s" .Values.archive.url | quote }}
+{{- with .Values.archive.encryption }}
+- {{ printf "--archive-encryption=%s" . | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The mounts of each container that runs `millstream-node`. An extra volume may have the archive, or take the place of /tmp. */}}
+{{- define "millstream.nodeMounts" -}}
+- name: data
+  mountPath: /var/lib/millstream
+- name: secrets
+  mountPath: /etc/millstream
+  readOnly: true
+{{- $hasTmp := false }}
+{{- range .Values.extraVolumeMounts }}
+{{- $hasTmp = or $hasTmp (eq (clean .mountPath) "/tmp") }}
+{{- end }}
+{{- if not $hasTmp }}
+- name: tmp
+  mountPath: /tmp
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- /* The flags with which nodes and jobs reach the object store. */}}
 {{- define "millstream.archiveArgs" -}}
 {{- with (.Values.archive).endpoint }}
 - {{ printf "--archive-endpoint=%s" . | quote }}
@@ -245,9 +275,6 @@ it. The argument is a list of the context and the number of the first pod whose 
 {{- end }}
 {{- with $restore.sourceCluster }}
 - {{ printf "--source-cluster=%s" . | quote }}
-{{- end }}
-{{- if $restore.hold }}
-- --restore-hold
 {{- end }}
 {{- end }}
 

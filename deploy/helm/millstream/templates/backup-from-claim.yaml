@@ -9,6 +9,11 @@ disk of a machine may be too small for them.
 {{- $file := printf "/backups/%s" (.Values.backup.toFile | default "last.backup") }}
 {{- $verify := list "archive" "verify" $file "--scratch=/backups" }}
 {{- $backup := list "backup" $file "--data-dir=/var/lib/millstream" "--scratch=/backups" }}
+{{- /* The offloaded entries are only in the archive. */}}
+{{- if (.Values.archive).url }}
+{{- $flags := print (include "millstream.ownArchiveArgs" .) (include "millstream.archiveArgs" .) }}
+{{- $backup = concat $backup (fromYamlArray $flags) }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -24,6 +29,9 @@ spec:
         app.kubernetes.io/name: {{ include "millstream.name" . }}-from-claim
         app.kubernetes.io/instance: {{ .Release.Name }}
     spec:
+      {{- with include "millstream.serviceAccountName" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- include "millstream.podSpec" . | nindent 6 }}
         - name: data
           persistentVolumeClaim:
@@ -31,16 +39,23 @@ spec:
         - name: backups
           persistentVolumeClaim:
             claimName: {{ required "backup.fromClaim needs backup.existingClaim, the volume for the file" .Values.backup.existingClaim }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       restartPolicy: Never
       {{- range $kind, $args := dict "initContainers" $backup "containers" $verify }}
       {{ $kind }}:
         - {{ set (include "millstream.container" $ | fromYaml) "name" (first $args) | toYaml | indent 10 | trim }}
           args: {{ toJson $args }}
+          {{- /* The verification must not rely on the archive. */}}
+          {{- if eq $kind "initContainers" }}
+          env:
+            {{- toYaml $.Values.extraEnv | nindent 12 }}
+          {{- end }}
           resources:
             {{- toYaml $.Values.resources | nindent 12 }}
           volumeMounts:
-            - name: data
-              mountPath: /var/lib/millstream
+            {{- include "millstream.nodeMounts" $ | nindent 12 }}
             - name: backups
               mountPath: /backups
       {{- end }}

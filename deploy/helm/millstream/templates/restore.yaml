@@ -40,6 +40,9 @@ spec:
           persistentVolumeClaim:
             claimName: {{ required "restore.file needs backup.existingClaim, the volume with that file" (.Values.backup).existingClaim }}
         {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       restartPolicy: Never
       containers:
         - {{ include "millstream.container" . | indent 10 | trim }}
@@ -50,6 +53,11 @@ spec:
             {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
             {{- else }}
             - {{ printf "/backups/%s" .Values.restore.file | quote }}
+            {{- /* The offloaded entries of the backup may not fit on the volume. */}}
+            {{- if (.Values.archive).url }}
+            {{- include "millstream.ownArchiveArgs" . | trim | nindent 12 }}
+            {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
+            {{- end }}
             {{- end }}
             {{- range .Values.restore.extraArgs }}
             - {{ . | quote }}
@@ -60,17 +68,16 @@ spec:
             {{- if .Values.restore.withoutUsers }}
             - --without-users
             {{- end }}
-          {{- /* MILLSTREAM_ENGINE, if it is set. */}}
+          {{- /* MILLSTREAM_ENGINE and MILLSTREAM_ARCHIVE, if they are set. */}}
           env:
             {{- toYaml .Values.extraEnv | nindent 12 }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - name: tmp
-              mountPath: /tmp
-            - name: data
-              mountPath: /var/lib/millstream
-            - name: {{ ternary "secrets" "backups" $isArchive }}
-              mountPath: {{ ternary "/etc/millstream" "/backups" $isArchive }}
+            {{- include "millstream.nodeMounts" . | nindent 12 }}
+            {{- if not $isArchive }}
+            - name: backups
+              mountPath: /backups
               readOnly: true
+            {{- end }}
 {{- end }}

@@ -32,11 +32,6 @@
 {{- fail (printf "the job %s has not succeeded, so the nodes could form an empty cluster: wait for it, or see docs/operations/kubernetes-backup.md#a-failed-job; delete no volume" .metadata.name) }}
 {{- end }}
 {{- end }}
-{{- $mounts := .Values.extraVolumeMounts | default list }}
-{{- $hasTmp := false }}
-{{- range $mounts }}
-{{- $hasTmp = or $hasTmp (eq (clean .mountPath) "/tmp") }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -98,11 +93,8 @@ spec:
             - {{ $initialMembers }}
             - --cluster-secret-file=/etc/millstream/cluster-secret
             {{- if (.Values.archive).url }}
-            - {{ printf "--archive=%s" .Values.archive.url | quote }}
+            {{- include "millstream.ownArchiveArgs" . | trim | nindent 12 }}
             - {{ printf "--archive-window=%s" (.Values.archive.window | default "7d") | quote }}
-            {{- with .Values.archive.encryption }}
-            - {{ printf "--archive-encryption=%s" . | quote }}
-            {{- end }}
             {{- end }}
             {{- if or (.Values.archive).url $restore.point }}
             {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
@@ -186,21 +178,10 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - name: data
-              mountPath: /var/lib/millstream
-            - name: secrets
-              mountPath: /etc/millstream
-              readOnly: true
+            {{- include "millstream.nodeMounts" . | nindent 12 }}
             - name: metrics-token
               mountPath: /etc/millstream-metrics
               readOnly: true
-            {{- if not $hasTmp }}
-            - name: tmp
-              mountPath: /tmp
-            {{- end }}
-            {{- with $mounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
