@@ -103,6 +103,7 @@ suite redis-compare full "${interop[@]}" node/interop/redis/differential/run.sh 
 suite redis-secure full "${interop[@]}" node/interop/redis/run.sh --quick --secure
 suite undo-drills full "${interop[@]}" node/interop/archive/run.sh -k test_drill_undo
 suite site-drills full "${interop[@]}" node/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
+suite split-drill full "${interop[@]}" node/interop/archive/run.sh -k test_drill_split
 suite lab full "${interop[@]}" node/interop/lab/run.sh
 suite console full "${interop[@]}" node/interop/console/run.sh
 suite frameworks full "${interop[@]}" node/interop/frameworks/run.sh --quick

@@ -34,9 +34,12 @@ def some(jobs):
 
 
 class Application:
-    """Starts at once, and stops when `stack` closes. After NOGROUP, the workers create their group again at `create_at`."""
+    """Starts at once, and stops when `stack` closes. After NOGROUP, the workers create their group again at `create_at`.
 
-    def __init__(self, stack, ports, stream="orders", group="billing", create_at="$", interval=0.01):
+    `login` has the options `username` and `password` of redis-py.
+    """
+
+    def __init__(self, stack, ports, stream="orders", group="billing", create_at="$", interval=0.01, **login):
         self.stream, self.group = stream, group
         # The id that XADD has returned for each job.
         self.acknowledged = {}
@@ -48,6 +51,7 @@ class Application:
         self.errors = Counter()
 
         self._ports, self._create_at, self._interval = list(ports), create_at, interval
+        self._login = login
         self._jobs = itertools.count()
         self._appended_at = None
         self._finished_at = {}
@@ -134,7 +138,7 @@ class Application:
 
         def attempt():
             try:
-                with connect(next(ports)) as client:
+                with connect(next(ports), **self._login) as client:
                     return question(client)
             except redis.RedisError as error:
                 raise OSError(error) from error
@@ -158,7 +162,7 @@ class Application:
         while not stops.is_set():
             ports = self._ports
             try:
-                with connect(ports[next(positions) % len(ports)]) as client:
+                with connect(ports[next(positions) % len(ports)], **self._login) as client:
                     while not stops.wait(self._interval):
                         step(client)
             except redis.RedisError as error:
