@@ -2,8 +2,10 @@
 
 import unittest
 from contextlib import ExitStack
+from http import HTTPStatus
 from itertools import pairwise
 from pathlib import PurePosixPath
+from urllib.error import HTTPError
 
 from application import Application
 from servers import Nodes, RedisError, Seaweed, eventually
@@ -68,20 +70,25 @@ class SplitDrill(unittest.TestCase):
 
     def application(self, nodes: Nodes, half: str, stream: str) -> Application:
         ports = nodes.resp_ports.values()
-        application = Application(self.stack, ports, f"{half}:{stream}", interval=0.02, username=half, password=PASSWORD)
+        application = Application(self.stack, ports, f"{half}:{stream}", interval=0.05, username=half, password=PASSWORD)
         application.wait_for_progress()
         return application
 
     def segments(self, folder: str) -> set[str]:
-        return {PurePosixPath(path).name for path in self.store.objects(f"{folder}/segments")}
+        try:
+            return {PurePosixPath(path).name for path in self.store.objects(f"{folder}/segments")}
+        except HTTPError as error:
+            # SeaweedFS has no empty folders.
+            if error.code == HTTPStatus.NOT_FOUND:
+                return set()
+            raise
 
     def offload(self, nodes: Nodes, half: str, folder: str) -> set[str]:
         """Returns the names of the new segments."""
-        earlier = nodes.metric(1, "offloaded_segments")
-        earlier_names = self.segments(folder) if earlier else set()
+        earlier = self.segments(folder)
         nodes.cli("offload", f"{half}:history", "--keep-age=1h")
-        eventually("the segments", lambda: nodes.metric(1, "offloaded_segments") == earlier + SEGMENTS)
-        return self.segments(folder) - earlier_names
+        eventually("the segments", lambda: nodes.metric(1, "offloaded_segments") == len(earlier) + SEGMENTS)
+        return self.segments(folder) - earlier
 
     def assert_has_only(self, nodes: Nodes, half: str, description: dict[str, object]) -> None:
         self.assertEqual({key.split(":")[0] for key in nodes.call("KEYS", "*:*")}, {half})
