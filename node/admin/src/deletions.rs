@@ -62,10 +62,11 @@ impl Admin {
         let facts = self.replica.health().facts(&status);
         let members = status.members.iter().map(|member| member.node_id);
         let nodes: Vec<_> = if self.is_standby() { vec![status.node_id] } else { members.collect() };
-        let archive = if self.is_standby() { status.archive.as_ref() } else { None };
-        let cannot_follow = archive.and_then(|archive| archive.problems.first());
+        let cannot_follow = self.archiver.why_standby_is_behind();
         let waits_for = |id: u64| match facts.iter().find(|facts| facts.node_id == id) {
-            _ if let Some(problem) = cannot_follow => Some(format!("it may not know the last finalization: {problem}")),
+            _ if let Some(problem) = &cannot_follow => {
+                Some(format!("it may not know the last finalization: {problem}"))
+            }
             None => Some("it does not answer".to_owned()),
             Some(node) if finalization.log_index <= node.final_deletions_index => None,
             Some(node) if node.finalization_waits_for.is_empty() => Some("it has not begun".to_owned()),

@@ -48,6 +48,18 @@ pub(crate) fn follow_archive(archiver: &Archiver) {
     });
 }
 
+impl Archiver {
+    /// Why this node, if it is a standby, may lack entries of its cluster's log. Its other problems say nothing about that.
+    pub fn why_standby_is_behind(&self) -> Option<String> {
+        if !self.is_standby() {
+            return None;
+        }
+        let progress = &self.progress;
+        let problem = progress.problem(Subject::Standby).or_else(|| progress.problem_of_source());
+        problem.or_else(|| progress.is_behind().then(|| "the standby is behind".to_owned()))
+    }
+}
+
 /// Loads a base of the cluster that the operator or a switch has named, if the node has the state of another one. The node serves that
 /// state meanwhile.
 async fn change_source(archiver: &Archiver) -> Result<(), ArchiveError> {
