@@ -79,6 +79,9 @@ impl Importer<'_> {
         if earlier.state().key_field_info(&key).is_ok_and(|info| info.field.is_some()) {
             notes.push("the copy also has the keys that were erased after that time; erase them again".to_owned());
         }
+        if key != *target && copy.has_policies() {
+            notes.push("the policies of the copy have no lease and no dead-letter stream".to_owned());
+        }
         admin.service.barrier(Freshness::Linearizable).await?;
         if let Some(present) = admin.replica.with_state(|state| state.value_type(target).map(|_| state.clone_keys())) {
             (self.on_progress)("comparing with the existing key".to_owned());

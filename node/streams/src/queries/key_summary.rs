@@ -48,17 +48,17 @@ impl State {
         })
     }
 
-    /// Returns true if a key of another state has the same value. Of streams, it compares the lengths, the tickets, and the groups
+    /// Returns true if a key of another state is a copy of this one. Of streams, it compares the lengths, the tickets, and the groups
     /// with their positions, policies and pending ids, but not the entries. It takes time in proportion to all that.
     pub fn has_same_content(&self, key: &Key, other: &State, other_key: &Key) -> bool {
         let streams = self.keyspace.stream(key).zip(other.keyspace.stream(other_key));
         let values = self.keyspace.values.get(key).zip(other.keyspace.values.get(other_key));
-        streams.is_some_and(|(a, b)| is_same_stream(a, b))
+        streams.is_some_and(|(a, b)| is_same_stream((key, a), (other_key, b)))
             || values.is_some_and(|(a, b)| is_same_value(&a.value, &b.value))
     }
 }
 
-fn is_same_stream(a: &Stream, b: &Stream) -> bool {
+fn is_same_stream((key, a): (&Key, &Stream), (copy_key, b): (&Key, &Stream)) -> bool {
     fn tickets(stream: &Stream) -> impl Iterator<Item = EntryId> {
         stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN)).map(|(ticket, _)| ticket)
     }
@@ -69,12 +69,13 @@ fn is_same_stream(a: &Stream, b: &Stream) -> bool {
         && tickets(a).eq(tickets(b))
         && names(a).eq(names(b))
         && a.groups.keys().eq(b.groups.keys())
-        && a.groups.values().zip(b.groups.values()).all(|(a, b)| is_same_group(a, b))
+        && a.groups.values().zip(b.groups.values()).all(|(a, b)| is_same_group((key, a), (copy_key, b)))
 }
 
-fn is_same_group(a: &Group, b: &Group) -> bool {
+fn is_same_group((key, a): (&Key, &Group), (copy_key, b): (&Key, &Group)) -> bool {
     let [ids_a, ids_b] = [a, b].map(|group| group.pending().iter_from(EntryId::MIN).map(|pending| pending.id));
-    a.position().last_id() == b.position().last_id() && a.policy() == b.policy() && ids_a.eq(ids_b)
+    let policy = a.policy().map(|policy| policy.for_copy(key, copy_key));
+    a.position().last_id() == b.position().last_id() && policy.as_ref() == b.policy() && ids_a.eq(ids_b)
 }
 
 fn is_same_value(a: &Value, b: &Value) -> bool {

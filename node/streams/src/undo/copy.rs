@@ -46,7 +46,8 @@ impl KeyCopy {
     /// Creates `target` as a copy of `key`, without expiries and retention, which could delete it at once. `None` if there is no key.
     pub fn new(state: &State, key: &Key, target: &Key) -> Option<Self> {
         let groups = state.keyspace.stream(key).into_iter().flat_map(|stream| stream.groups.iter());
-        let policies = groups.filter_map(|(name, group)| Some((name.clone(), group.policy()?.clone()))).collect();
+        let policies =
+            groups.filter_map(|(name, group)| Some((name.clone(), group.policy()?.for_copy(key, target)))).collect();
         let last_step = ImportStep::of(Step::Finish(target.clone(), policies));
         Some(match Content::of(state, key)? {
             Content::Value(value) => Self::of_value(value, last_step),

@@ -194,6 +194,22 @@ impl Policy {
         self.backoff.map_or(self.jitter_percent.is_some(), |backoff| backoff == Backoff::NO_PAUSE)
     }
 
+    /// The policy for a copy of its group under the name `target`. If that is a new name, the copy is there to be read. Its pending
+    /// entries then stay as they were, and it cannot write to the dead-letter stream of the original.
+    pub(crate) fn for_copy(&self, original: &StreamName, target: &StreamName) -> Policy {
+        if original == target {
+            return self.clone();
+        }
+        Policy {
+            lease_ms: None,
+            max_deliveries: None,
+            dead_letter_stream: None,
+            max_wait_ms: None,
+            deadline_field: None,
+            ..self.clone()
+        }
+    }
+
     /// Takes the options that this policy lacks from another one.
     pub(crate) fn or(self, other: Policy) -> Policy {
         Policy {
