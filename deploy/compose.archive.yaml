@@ -13,7 +13,6 @@ x-node: &node
     # A variable without a value is passed on only if it is set.
     MILLSTREAM_RESTORE:
     MILLSTREAM_RESTORE_FROM:
-    MILLSTREAM_RESTORE_HOLD:
     MILLSTREAM_SOURCE_CLUSTER:
   healthcheck:
     # A restore adds a day.

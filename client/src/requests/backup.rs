@@ -22,7 +22,7 @@ pub struct Backup {
     pub log_index: u64,
     /// Total length in bytes.
     pub length: u64,
-    /// Streams have offloaded entries. The backup does not contain them, so a restore also needs the archive.
+    /// The backup lacks offloaded entries, so a restore also needs the archive. Only a node of 0.7.0 leaves them out by itself.
     pub needs_segments: bool,
     received: u64,
     parts: Messages,
@@ -33,11 +33,17 @@ impl Client {
     /// file.
     pub async fn backup(&self) -> Result<Backup, Error> {
         // A backup changes nothing, so every failure can be retried.
-        self.at_any_node(|address| self.begin_backup(address)).await
+        self.at_any_node(|address| self.begin_backup(address, false)).await
     }
 
-    async fn begin_backup(&self, address: Address) -> Result<Backup, Error> {
-        let mut parts = self.open_stream(&address, PATH, grpc::body(&admin::BackupRequest {})).await?;
+    /// The same without the offloaded entries, so a restore also needs the archive.
+    pub async fn backup_without_offloaded(&self) -> Result<Backup, Error> {
+        self.at_any_node(|address| self.begin_backup(address, true)).await
+    }
+
+    async fn begin_backup(&self, address: Address, without_offloaded: bool) -> Result<Backup, Error> {
+        let request = admin::BackupRequest { without_offloaded };
+        let mut parts = self.open_stream(&address, PATH, grpc::body(&request)).await?;
         loop {
             match part(&mut parts).await? {
                 Part::Preparing(_) => {}

@@ -71,7 +71,7 @@ impl Admin {
     }
 
     /// Makes a backup that covers everything acknowledged before the call.
-    pub async fn backup(&self) -> std::result::Result<Backup, BackupError> {
-        self.replica.storage().backup().await
+    pub async fn backup(&self, with_offloaded: bool) -> std::result::Result<Backup, BackupError> {
+        self.replica.storage().backup(with_offloaded).await
     }
 }

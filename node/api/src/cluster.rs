@@ -13,9 +13,7 @@ use millstream_node_access::Caller;
 use millstream_node_admin::Admin;
 use millstream_node_network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
 use millstream_node_service::audit::{Action, Effect};
-use millstream_node_service::{
-    AcceptableProblem, BackupError, Error, HoldKind, LocalNode, Role, Status as NodeStatus, Unavailable,
-};
+use millstream_node_service::{AcceptableProblem, Error, HoldKind, LocalNode, Role, Status as NodeStatus, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
@@ -32,10 +30,10 @@ use super::errors::ApiError;
 use super::parse;
 
 /// Bytes of a backup in one message.
-const BACKUP_CHUNK_BYTES: u64 = 512 << 10;
+const BACKUP_CHUNK_BYTES: usize = 512 << 10;
 /// Messages of a backup that wait for the connection.
 const BACKUP_AHEAD: usize = 2;
-/// How often a client hears that its backup is being prepared.
+/// How often a client hears from a node that has no bytes for it yet.
 const BACKUP_NOTICE: Duration = Duration::from_secs(1);
 /// How long a client may take nothing of a backup.
 const BACKUP_IDLE: Duration = Duration::from_secs(30);
@@ -169,8 +167,8 @@ pub(super) fn backups(admin: Admin) -> Handler {
                     Action::administrative("cluster|backup", ""),
                     Effect::Done(None),
                 );
-                let pb::BackupRequest {} = decode(request.into_inner())?;
-                let parts = begin_backup(admin.clone(), caller);
+                let pb::BackupRequest { without_offloaded } = decode(request.into_inner())?;
+                let parts = begin_backup(admin.clone(), caller, !without_offloaded);
                 Ok(Response::new(parts.map(|part| part.map(|part| part.encode_to_vec()))))
             }))
         });
@@ -178,10 +176,15 @@ pub(super) fn backups(admin: Admin) -> Handler {
     })
 }
 
-fn begin_backup(admin: Admin, caller: Caller) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
+fn begin_backup(
+    admin: Admin,
+    caller: Caller,
+    with_offloaded: bool,
+) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
     let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
     spawn(async move {
-        if let Err(failure) = credentials::until_revoked(&admin.service, &caller, send_backup(&admin, &parts)).await {
+        let sending = send_backup(&admin, with_offloaded, &parts);
+        if let Err(failure) = credentials::until_revoked(&admin.service, &caller, sending).await {
             // The client may be gone.
             let _ = parts.send(Err(failure.into())).await;
         }
@@ -190,14 +193,18 @@ fn begin_backup(admin: Admin, caller: Caller) -> ReceiverStream<Result<pb::Backu
 }
 
 /// Sends a backup until it is complete or the client stops reading.
-async fn send_backup(admin: &Admin, parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>) -> Result<(), ApiError> {
+async fn send_backup(
+    admin: &Admin,
+    with_offloaded: bool,
+    parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>,
+) -> Result<(), ApiError> {
     let send = async |part| {
         let sending = parts.send(Ok(pb::BackupResponse { part: Some(part) }));
         matches!(tokio::time::timeout(BACKUP_IDLE, sending).await, Ok(Ok(())))
     };
-    let preparing = admin.backup();
+    let preparing = admin.backup(with_offloaded);
     tokio::pin!(preparing);
-    let backup = loop {
+    let mut backup = loop {
         tokio::select! {
             biased;
             backup = &mut preparing => break backup?,
@@ -206,22 +213,31 @@ async fn send_backup(admin: &Admin, parts: &mpsc::Sender<Result<pb::BackupRespon
     };
     let cluster_id = backup.cluster_id.to_string();
     let log_index = backup.log_index;
-    let length = backup.length();
+    let length = backup.length;
     if !send(Part::Header(pb::BackupHeader { cluster_id, log_index, length, needs_segments: backup.needs_segments }))
         .await
     {
         return Ok(());
     }
     let mut offset = 0;
-    while offset < length {
-        let data = backup.read(offset, BACKUP_CHUNK_BYTES.min(length - offset) as usize).await;
-        let data = data.map_err(BackupError::Io)?;
-        let crc32c = crc32c::crc32c(&data);
-        let next = offset + data.len() as u64;
-        if !send(Part::Chunk(pb::BackupChunk { offset, data, crc32c })).await {
-            return Ok(());
+    let chunk = |offset, data: Bytes| Part::Chunk(pb::BackupChunk { offset, crc32c: crc32c::crc32c(&data), data });
+    loop {
+        let reading = backup.next();
+        tokio::pin!(reading);
+        let read = loop {
+            tokio::select! {
+                biased;
+                read = &mut reading => break read?,
+                () = tokio::time::sleep(BACKUP_NOTICE) => if !send(chunk(offset, Bytes::new())).await { return Ok(()) },
+            }
+        };
+        let Some(bytes) = read else { break };
+        for data in bytes.chunks(BACKUP_CHUNK_BYTES) {
+            if !send(chunk(offset, bytes.slice_ref(data))).await {
+                return Ok(());
+            }
+            offset += data.len() as u64;
         }
-        offset = next;
     }
     send(Part::End(pb::BackupEnd { length })).await;
     Ok(())

@@ -402,6 +402,16 @@ impl From<BackupError> for ApiError {
                 tracing::warn!(%error, "a backup cannot be made");
                 Self::new(ErrorReason::NotReady, format!("this node cannot make a backup: {error}"))
             }
+            BackupError::Offloaded(error) => {
+                // The advice comes first, because a long message is cut.
+                let message = format!(
+                    "the offloaded entries cannot be read; --without-offloaded makes a backup that lacks them: {error}"
+                );
+                match error {
+                    ArchiveError::Unavailable(_) | ArchiveError::Local(_) => Self::new(ErrorReason::NotReady, message),
+                    ArchiveError::Damaged(_) | ArchiveError::Invalid(_) => Self::invalid("archive", message),
+                }
+            }
         }
     }
 }

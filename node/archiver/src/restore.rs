@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use millstream_node_archive::{Archive, ArchiveError, Folder, Until, decode_rows};
 use millstream_node_config::Engine;
-use millstream_node_replica::stored::{begin_cluster, engine_in_coverage};
+use millstream_node_replica::stored::{begin_cluster, copy_without_deleted, engine_in_coverage};
 use millstream_node_replica::{Restore, RestoreError, Restored};
-use millstream_node_storage::{DataDir, Restoring, StateDir};
+use millstream_node_storage::{DataDir, NextGeneration, Restoring, StateDir, StoreError};
 use millstream_node_types::NodeId;
 use millstream_node_world::World;
 
@@ -43,14 +43,26 @@ pub(crate) async fn restore_with_members(
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
         let directory = Arc::new(StateDir::open(world, &data_dir.state_path(), restore.engine)?.0);
         let replayer = Replayer::new(world, archive, directory.clone(), data_dir.state_path(), on_progress);
-        let mut replay = replayer.replay(until).await?;
-        replay.store_changes()?;
-        let log_index = replay.point().log_index;
-        drop(replay.state);
-        directory.prepare(&replay.generation)?;
-        let store = directory.switch_to(replay.generation)?;
+        // The block ends all other uses of the replayed store, so that its files are gone as soon as a copy replaces it.
+        let (mut generation, start, log_index, final_index, digests_compared, damaged_bases) = {
+            let mut replay = replayer.replay(until).await?;
+            replay.store_changes()?;
+            let log_index = replay.point().log_index;
+            let final_index = replay.state.finalization().map_or(0, |finalization| finalization.log_index);
+            (replay.generation, replay.start, log_index, final_index, replay.digests_compared, replay.damaged_bases)
+        };
+        // A base has no deleted data, but the log after it has.
+        let mut is_final = final_index <= start.log_index;
+        if !is_final && let Some(copy) = final_copy(world, &directory, &data_dir, &generation)? {
+            (generation, is_final) = (copy, true);
+        }
+        directory.prepare(&generation)?;
+        let store = directory.switch_to(generation)?;
+        if is_final {
+            directory.set_final_index(final_index)?;
+        }
         let restored = begin_cluster(world, &data_dir, &*store, restore, members, log_index).await?;
-        Ok(Restored { digests_compared: replay.digests_compared, damaged_bases: replay.damaged_bases, ..restored })
+        Ok(Restored { digests_compared, damaged_bases, ..restored })
     };
     let restored: Result<_, RestoreError> = Box::pin(build).await;
     match restored {
@@ -59,6 +71,24 @@ pub(crate) async fn restore_with_members(
         Err(_) => drop(world.fs.remove_dir_all(restoring.path())),
     }
     restored
+}
+
+/// Copies a replayed state without its deleted data. Blocks.
+///
+/// A restore must not fail for lack of space for that copy. The result is then `None`, and the running node completes the
+/// finalization that it finds in its state.
+fn final_copy(
+    world: &World,
+    directory: &StateDir,
+    data_dir: &DataDir,
+    replayed: &NextGeneration,
+) -> Result<Option<NextGeneration>, StoreError> {
+    let needed = replayed.store.disk_bytes().unwrap_or(0);
+    if world.fs.free_bytes(&data_dir.state_path()).is_ok_and(|free| free < needed.saturating_add(needed / 2)) {
+        return Ok(None);
+    }
+    let copy = directory.create_next()?;
+    Ok(copy_without_deleted(replayed.store.clone(), copy.store.clone())?.then_some(copy))
 }
 
 /// The storage engine of the node that made the newest base; `None` if that base is missing or damaged.

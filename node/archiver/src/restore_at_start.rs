@@ -82,22 +82,21 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
         engine: config.engine,
         segment_bytes: config.log.segment_bytes,
         with_users: true,
-        is_held: options.is_held || doubt.is_some(),
+        is_held: doubt.is_some(),
     };
     tracing::info!(location = archive.location(), cluster_id = archive.cluster_id(), "restoring the archive");
-    let Restored { cluster_id, log_index, unix_ms, keys, overdue, damaged_bases, .. } =
+    let Restored { cluster_id, log_index, unix_ms, keys, is_held, overdue, damaged_bases, .. } =
         restore_with_members(world, archive, until, &restore, Some(&config.initial_members), on_progress.clone())
             .await?;
-    tracing::info!(
-        cluster_id,
-        log_index,
-        unix_ms,
-        keys,
-        keys_to_expire = overdue.keys,
-        streams_to_trim = overdue.trimmed.len(),
-        ?damaged_bases,
-        "restored the archive"
-    );
+    tracing::info!(cluster_id, log_index, unix_ms, keys, ?damaged_bases, "restored the archive");
+    if is_held {
+        tracing::warn!(
+            keys_to_expire = overdue.keys,
+            streams_to_trim = overdue.trimmed.len(),
+            entries_to_append = overdue.scheduled,
+            "the restored cluster serves only reads, and no retention, expiry, schedule or lease runs until `millstream cluster release`"
+        );
+    }
     if doubt.is_some() {
         let data_dir = DataDir::open(world, &config.data_dir, config.node_id)?;
         let stored = Locations { restore_doubt: doubt, ..Locations::default() }.store(world, &data_dir);

@@ -10,8 +10,6 @@ pub struct RestoreOptions {
     /// The location of the archive.
     pub store: Arc<dyn ObjectStore>,
     pub point: RestorePoint,
-    /// The cluster stays held until an operator releases it.
-    pub is_held: bool,
 }
 
 /// Where a restore ends.

@@ -85,6 +85,8 @@ class ArchiveTest(unittest.TestCase):
             self.store.set_secret(SECRET)
             writes_continue(ids)
         nodes.wait_until("healthy")
+        # Because of this expiry, the restored node is held.
+        nodes.call("EXPIRE", "orders", 3600)
         time.sleep(1.1)
         before = time.strftime("%H:%M:%S")
         time.sleep(0.5)
@@ -108,7 +110,7 @@ class ArchiveTest(unittest.TestCase):
         nodes.kill()
 
         restored = Nodes(self.stack, 1)
-        arguments = restored.restore_arguments(self.store.url, *self.store.flags, "--before", before, "--hold")
+        arguments = restored.restore_arguments(self.store.url, *self.store.flags, "--before", before)
         self.interrupt(arguments, restored.folder)
         self.assertIn("and so does the digest", run("MILLSTREAM_NODE", *arguments)[0])
         restored.start_all("degraded").wait_for_problem("the node is held")

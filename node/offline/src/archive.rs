@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use millstream_node_archive::{Archive, ArchiveError, Copies, Folder, Point, Window, decode_segment};
+use futures::TryStreamExt;
+use millstream_node_archive::{ArchiveError, LocatedSegments, Point, Window};
 use millstream_node_archiver::{OnProgress, Replayer, Verification};
 use millstream_node_config::Engine;
-use millstream_node_replica::{self as replica, Restore, RestoreError};
+use millstream_node_replica::{self as replica, Offloaded, Restore, RestoreError};
 use millstream_node_storage::StoreError;
 use millstream_node_world::World;
 use millstream_streams::SegmentId;
@@ -25,16 +26,14 @@ pub enum ArchiveTool {
         #[arg(long)]
         json: bool,
     },
-    /// Restores an archive or a backup file into a temporary directory. Exit code: 1 if it is damaged
+    /// Restores an archive or a backup file into a temporary directory. Exit code: 1 if it is damaged, 2 if something could not be
+    /// checked
     Verify {
         /// s3://BUCKET/PREFIX, a directory, or a backup file
         source: PathBuf,
         /// Check all bases, the whole log and all offloaded entries, and not only the newest base and the log after it
         #[arg(long)]
         all: bool,
-        /// For a backup file: check that this archive has its offloaded entries; may be repeated [default: they are not checked]
-        #[arg(long, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
-        archive: Vec<String>,
         /// Directory for the temporary state [default: the system's temporary directory]
         #[arg(long)]
         scratch: Option<PathBuf>,
@@ -62,7 +61,7 @@ pub(super) async fn run(
             text.extend(content.problems.iter().map(|problem| format!("\nproblem: {problem}")));
             Ok((output(json, json!(content), text), content.problems.is_empty()))
         }
-        ArchiveTool::Verify { source, all, archive: locations, scratch, json } => {
+        ArchiveTool::Verify { source, all, scratch, json } => {
             let scratch = super::scratch::create(world, scratch.as_deref()).map_err(ArchiveError::local)?;
             let (verified, segments) = match store.archive_at(&source, &on_progress).await? {
                 Some(archive) => {
@@ -81,64 +80,38 @@ pub(super) async fn run(
             };
             let mut result = json!(verified);
             if let count @ 1.. = segments.len() {
+                check_segments(segments, store, &on_progress).await?;
                 result["segments_not_contained"] = json!(count);
-                text += &if locations.is_empty() {
-                    format!(
-                        "\nnot contained and not checked: the old entries in {count} segments, for which a restore needs the \
-                         archive; `millstream-node archive verify FILE --archive LOCATION` checks them"
-                    )
-                } else {
-                    check_segments(segments, &archives_at(&locations, store, &on_progress).await?, all, &on_progress)
-                        .await?;
-                    result["segments_in_archive"] = json!(count);
-                    format!("\nnot contained, but found in the archive: the old entries in {count} segments")
-                };
+                result["segments_in_archive"] = json!(count);
+                text +=
+                    &format!("\nnot contained, but intact in the archive: the offloaded entries in {count} segments");
             }
             Ok((output(json, result, text), true))
         }
     }
 }
 
-/// The folders of all clusters and standbys at these locations, because a restored node reads segments from any of them.
-async fn archives_at(
-    locations: &[String],
-    store: &StoreArguments,
-    on_progress: &OnProgress,
-) -> Result<Vec<Archive>, ArchiveError> {
-    let mut archives = Vec::new();
-    for location in locations {
-        let store = store.open_with_retries(location, on_progress)?;
-        let mut found = Archive::all(&store).await?;
-        found.extend(Copies::all(&store).await?.into_iter().map(|copies| copies.folder));
-        if found.is_empty() {
-            return Err(ArchiveError::Invalid(format!("there is no archive at {}", store.location())));
-        }
-        archives.extend(found);
-    }
-    Ok(archives)
-}
-
-/// Checks that the segments of a backup exist, and with `reads` that they are intact.
+/// Reads the segments that a backup does not contain from the archive.
 async fn check_segments(
-    mut wanted: BTreeSet<SegmentId>,
-    archives: &[Archive],
-    reads: bool,
+    wanted: BTreeSet<SegmentId>,
+    store: &StoreArguments,
     on_progress: &OnProgress,
 ) -> Result<(), ArchiveError> {
     let count = wanted.len();
-    for archive in archives {
-        for id in archive.segments().await? {
-            if wanted.remove(&id) && reads {
-                on_progress(format!("reading segment {} of {count}", count - wanted.len()));
-                decode_segment(&archive.get(Folder::Segments, id).await?)?;
-            }
-        }
+    let locations = store.options().map_err(ArchiveError::Invalid)?.locations();
+    if locations.is_empty() {
+        return Err(ArchiveError::Invalid(format!(
+            "the backup does not contain the offloaded entries of {count} segments, so they cannot be checked; name the archive that \
+             has them: `millstream-node archive verify FILE --archive LOCATION`"
+        )));
     }
-    let Some(first) = wanted.first() else { return Ok(()) };
-    Err(ArchiveError::Damaged(format!(
-        "the archive lacks {} of the {count} segments with the old entries of this backup; the first is {first}",
-        wanted.len()
-    )))
+    let mut objects = LocatedSegments::find(&locations, None, wanted).await?.download();
+    let mut checked = 0;
+    while objects.try_next().await?.is_some() {
+        checked += 1;
+        on_progress(format!("reading segment {checked} of {count}"));
+    }
+    Ok(())
 }
 
 /// Also returns the segments that the backup names, and does not contain.
@@ -159,12 +132,12 @@ async fn verify_file(
         with_users: true,
         is_held: true,
     };
-    let restored = replica::restore(world, file, &restore).await.map_err(|error| match error {
+    let restored = replica::restore(world, file, &restore, Offloaded::LeftOut).await.map_err(|error| match error {
         RestoreError::Backup { .. } => ArchiveError::Damaged(error.to_string()),
         RestoreError::Store(StoreError::Corrupt { what }) => ArchiveError::Damaged(what),
         error => ArchiveError::local(error),
     })?;
     let point = Point { log_index: restored.log_index, unix_ms: restored.unix_ms };
     let window = Window { first: point, last: point };
-    Ok((Verification { window, log_entries: 0, digests_compared: 0 }, restored.segment_ids.into_iter().collect()))
+    Ok((Verification { window, log_entries: 0, digests_compared: 0 }, restored.segments_not_contained))
 }

@@ -4,7 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millstream_node_replica::{Replayed, replay_to_file};
+use millstream_node_config::ArchiveOptions;
+use millstream_node_replica::{Replayed, add_segments, replay_to_file};
 use millstream_node_storage::{Inspected, StoreError, Wal, WalError, WalOptions};
 use millstream_node_world::World;
 use time::OffsetDateTime;
@@ -23,6 +24,9 @@ pub struct BackupArguments {
     /// system's temporary directory]
     #[arg(long)]
     pub scratch: Option<PathBuf>,
+    /// Leave out the offloaded entries, which are otherwise read from --archive. A restore then needs that archive too
+    #[arg(long)]
+    pub without_offloaded: bool,
 }
 
 /// Writes a backup with the state and the whole log of a data directory, and changes nothing in that directory. The file
@@ -32,9 +36,10 @@ pub async fn backup(
     world: &World,
     data_dir: &Path,
     arguments: &BackupArguments,
+    archive: &ArchiveOptions,
     progress: &mut dyn FnMut(&str, u64),
 ) -> Result<Replayed, ToolError> {
-    let BackupArguments { file, scratch } = arguments;
+    let BackupArguments { file, scratch, without_offloaded } = arguments;
     let not_written = || ToolError::io(format!("{} cannot be written", file.display()));
     if file.as_os_str() == "-" {
         return Err(not_written()(io::Error::other("this command does not write to stdout; name a file")));
@@ -50,7 +55,18 @@ pub async fn backup(
     world.fs.sync_dir(parent).map_err(not_written())?;
 
     let partial = file.with_added_extension("partial");
-    let replayed = replay(world, data_dir, scratch.as_deref(), &partial, progress).await;
+    let write = async {
+        let replayed = replay(world, data_dir, scratch.as_deref(), &partial, progress).await?;
+        if replayed.segments == 0 || *without_offloaded {
+            return Ok(replayed);
+        }
+        let progress = |bytes| progress("bytes with the offloaded entries", bytes);
+        match add_segments(world, &partial, archive, replayed.cluster_id.as_deref(), progress).await {
+            Ok(length) => Ok(Replayed { length, segments: 0, ..replayed }),
+            Err(error) => Err(ToolError::Offloaded(error)),
+        }
+    };
+    let replayed = write.await;
     if replayed.is_err() {
         // It does not exist after most errors.
         let _ = world.fs.remove_file(&partial);
@@ -98,10 +114,12 @@ fn store_failed(error: StoreError) -> ToolError {
 
 /// Describes a backup to the operator: what it contains, and what it may lack.
 pub(super) fn describe(file: &Path, replayed: &Replayed) -> String {
-    let Replayed { log_index, term, unconfirmed, segments, clock_ms, length } = replayed;
+    let Replayed { log_index, term, unconfirmed, cluster_id: _, segments, clock_ms, length } = replayed;
     let offloaded = match segments {
         0 => String::new(),
-        _ => format!("\nnot contained: the old entries in {segments} segments, for which a restore needs the archive"),
+        _ => format!(
+            "\nnot contained: the offloaded entries in {segments} segments, for which a restore needs the archive"
+        ),
     };
     let time =
         i64::try_from(clock_ms / 1_000).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());

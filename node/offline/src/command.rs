@@ -47,7 +47,7 @@ pub enum Tool {
     /// Creates the data directory of the first node of a new cluster from a backup or an archive
     ///
     /// The directory must be absent or empty. Start other nodes with --join, add them with `millstream cluster add`, and
-    /// give them votes with `millstream cluster promote`.
+    /// give them votes with `millstream cluster promote`. The offloaded entries of a backup go to --archive, or else to the disk.
     Restore(RestoreArguments),
     /// Examines an archive or a backup file, without a running cluster
     #[command(subcommand)]
@@ -90,7 +90,7 @@ pub fn run(world: &World, data_dir: &Path, store: &StoreArguments, tool: Tool) -
     let code = match tool {
         Tool::Verify(arguments) => verify(world, data_dir, &arguments),
         Tool::Dump(arguments) => dump(world, data_dir, &arguments),
-        Tool::Backup(arguments) => backup(world, data_dir, &arguments),
+        Tool::Backup(arguments) => backup(world, data_dir, store, &arguments),
         Tool::Restore(arguments) => restore(world, data_dir, store, arguments),
         Tool::Archive(tool) => archive(world, store, tool),
     };
@@ -142,9 +142,14 @@ fn dump(world: &World, data_dir: &Path, arguments: &DumpArguments) -> u8 {
     }
 }
 
-fn backup(world: &World, data_dir: &Path, arguments: &BackupArguments) -> u8 {
+fn backup(world: &World, data_dir: &Path, store: &StoreArguments, arguments: &BackupArguments) -> u8 {
+    let archive = match store.options() {
+        Ok(archive) => archive,
+        Err(problem) => return failed(&ToolError::Offloaded(ArchiveError::Invalid(problem))),
+    };
     let mut progress = Progress::new();
-    let written = block_on(run_backup(world, data_dir, arguments, &mut |what, done| progress.show(what, done)));
+    let written =
+        block_on(run_backup(world, data_dir, arguments, &archive, &mut |what, done| progress.show(what, done)));
     progress.end();
     match written.map_err(ToolError::io("cannot start")).flatten() {
         Ok(replayed) => {

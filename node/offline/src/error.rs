@@ -1,5 +1,6 @@
 //! Errors of the offline tools.
 
+use millstream_node_archive::ArchiveError;
 use millstream_node_storage::DataDirError;
 
 /// Why a tool has failed. Each message says what to do.
@@ -29,6 +30,11 @@ pub enum ToolError {
     /// The node has never received the data of a cluster.
     #[error("the node of {path} has no data of a cluster: use the data directory of another node")]
     NoData { path: String },
+    /// The offloaded entries cannot be added to a backup.
+    #[error(
+        "the offloaded entries cannot be copied: {0}; pass the node's --archive, or --without-offloaded for a backup that lacks them"
+    )]
+    Offloaded(ArchiveError),
     /// The data to read is damaged.
     #[error("{0}; run `millstream-node verify` for details")]
     Damaged(String),

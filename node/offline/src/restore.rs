@@ -7,7 +7,7 @@ use clap::Args;
 use millstream_node_archive::{ArchiveError, Until};
 use millstream_node_archiver::OnProgress;
 use millstream_node_config::{Engine, LogOptions};
-use millstream_node_replica::{self as replica, Restore, RestoreError, Restored};
+use millstream_node_replica::{self as replica, Offloaded, Restore, RestoreError, Restored};
 use millstream_node_world::World;
 use millstream_streams::Overdue;
 use millstream_text::escape::bytes_as_text;
@@ -42,9 +42,10 @@ pub struct RestoreArguments {
     /// Restore the archive up to the entry before this log index, which `millstream history` shows for a mistake
     #[arg(long, value_name = "N", conflicts_with_all = ["before", "index"])]
     pub before_index: Option<u64>,
-    /// The node starts read-only, and no retention, expiry or schedule runs until `millstream cluster release`
+    /// Restore a backup file although its offloaded entries are not available. They cannot be read until a node finds them in an
+    /// archive
     #[arg(long)]
-    pub hold: bool,
+    pub without_offloaded: bool,
 }
 
 /// Streams that the message names.
@@ -58,8 +59,17 @@ pub async fn restore(
     store: &StoreArguments,
     on_progress: OnProgress,
 ) -> Result<String, RestoreError> {
-    let RestoreArguments { file, node_id, peer_advertise, engine, without_users, before, index, before_index, hold } =
-        arguments;
+    let RestoreArguments {
+        file,
+        node_id,
+        peer_advertise,
+        engine,
+        without_users,
+        before,
+        index,
+        before_index,
+        without_offloaded,
+    } = arguments;
     let before = before.map(|text| time::parse_past(&text, Zone::Local, world.clock.wall_ms())).transpose();
     let before = before.map_err(|error| ArchiveError::Invalid(format!("--before: {error}")))?;
     let until = before.map(Until::BeforeTime).or(index.map(Until::Index)).or(before_index.map(Until::BeforeIndex));
@@ -85,14 +95,22 @@ pub async fn restore(
         engine,
         segment_bytes: LogOptions::default().segment_bytes,
         with_users: !without_users,
-        is_held: hold,
+        is_held: false,
     };
+    let mut new_archive = None;
     let restored = match (archive, until) {
         (Some(archive), _) => {
             millstream_node_archiver::restore_archive(world, archive, until.unwrap_or(Until::End), &asked, on_progress)
                 .await?
         }
-        (None, None) => replica::restore(world, &file, &asked).await?,
+        (None, None) if without_offloaded => replica::restore(world, &file, &asked, Offloaded::LeftOut).await?,
+        (None, None) => {
+            let options = store.options().map_err(ArchiveError::Invalid)?;
+            let restored = replica::restore(world, &file, &asked, Offloaded::Restored(&options)).await?;
+            let is_complete = restored.segments_not_contained.is_empty();
+            new_archive = options.store.filter(|_| is_complete).map(|store| store.location().to_owned());
+            restored
+        }
         (None, Some(_)) => {
             return Err(ArchiveError::Invalid(
                 "--before, --before-index and --index need an archive, not a backup file".to_owned(),
@@ -100,12 +118,13 @@ pub async fn restore(
             .into());
         }
     };
-    Ok(describe(&asked, &restored))
+    Ok(describe(&asked, &restored, new_archive))
 }
 
-/// Describes the new node, and the steps that make it a cluster that tolerates failures.
-fn describe(asked: &Restore, restored: &Restored) -> String {
-    let Restore { data_dir, node_id, peer_advertise, engine, is_held, .. } = asked;
+/// Describes the new node, and the steps that make it a cluster that tolerates failures. `new_archive` is the location that has got the
+/// segments of a backup.
+fn describe(asked: &Restore, restored: &Restored, new_archive: Option<String>) -> String {
+    let Restore { data_dir, node_id, peer_advertise, engine, .. } = asked;
     let Restored {
         cluster_id,
         log_index,
@@ -113,7 +132,8 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
         restored_at,
         keys,
         segments,
-        segment_ids: _,
+        segments_not_contained: _,
+        is_held,
         overdue,
         digests_compared,
         damaged_bases,
@@ -128,13 +148,23 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
     let digest = if 0 < *digests_compared { ", and so does the digest of the replayed log" } else { "" };
     lines.push(format!("The last command is from {}. All checksums match{digest}.", time::format(*unix_ms, Zone::Utc)));
     lines.extend(damaged_bases.iter().map(|problem| format!("An older base was used, because {problem}.")));
-    if 0 < *segments {
-        lines.push(format!(
+    match new_archive {
+        _ if *segments == 0 => {}
+        Some(location) => lines.push(format!(
+            "The offloaded entries are now in {segments} segments at {location}. Start all nodes with that location as --archive."
+        )),
+        None => lines.push(format!(
             "Old entries are in {segments} segments in the archive of the old cluster. Start all nodes with that location as \
              --archive or --segments-from, and keep it until `millstream cluster health` reports no segments to copy."
-        ));
+        )),
     }
-    lines.extend(describe_overdue(overdue, *is_held));
+    if *is_held {
+        lines.push(
+            "The node is held, so that no retention, expiry, schedule or lease runs before you have checked the data."
+                .to_owned(),
+        );
+        lines.extend(describe_overdue(overdue));
+    }
     let release = if *is_held { " It serves only reads until `millstream cluster release`." } else { "" };
     lines.push(format!(
         "This node is the only voter: until others are promoted, a write is acknowledged when one disk has it.\n\
@@ -146,12 +176,12 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
     lines.join("\n")
 }
 
-fn describe_overdue(Overdue { keys, trimmed, scheduled }: &Overdue, is_held: bool) -> Vec<String> {
+fn describe_overdue(Overdue { keys, trimmed, scheduled }: &Overdue) -> Vec<String> {
     let mut lines: Vec<_> = trimmed
         .iter()
         .take(STREAMS_MAX)
         .map(|(stream, entries)| {
-            format!("- the retention of {} deletes up to {entries} entries", bytes_as_text(stream.as_bytes()))
+            format!("- the retention of {} deletes about {entries} entries", bytes_as_text(stream.as_bytes()))
         })
         .collect();
     if STREAMS_MAX < trimmed.len() {
@@ -160,12 +190,7 @@ fn describe_overdue(Overdue { keys, trimmed, scheduled }: &Overdue, is_held: boo
     lines.extend((0 < *keys).then(|| format!("- {keys} keys, or fields of them, expire")));
     lines.extend((0 < *scheduled).then(|| format!("- {scheduled} scheduled entries are appended")));
     if !lines.is_empty() {
-        let when = if is_held {
-            "When the node is released:"
-        } else {
-            "When the node starts, unless you restore with --hold:"
-        };
-        lines.insert(0, when.to_owned());
+        lines.insert(0, "As soon as the node is released:".to_owned());
     }
     lines
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use millstream_node_archive::{Archive, ArchiveError};
 use millstream_node_archiver::OnProgress;
+use millstream_node_config::ArchiveOptions;
 use millstream_objects::{Encryption, ObjectStore, Retries, S3Options};
 
 /// The heading of these flags in the help text.
@@ -13,6 +14,16 @@ pub const ARCHIVE_HEADING: &str = "Archive";
 
 #[derive(Debug, Args)]
 pub struct StoreArguments {
+    /// Where the cluster keeps its continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share. Each URL can have
+    /// its own settings, as in ?region=NAME&endpoint=URL&credentials-file=FILE
+    #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
+    archive: Option<String>,
+    /// Server-side encryption of new objects: s3, kms or kms:KEY [default: that of the bucket]
+    #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_ENCRYPTION", value_name = "KIND")]
+    archive_encryption: Option<Encryption>,
+    /// For a restored cluster: the archive with the offloaded entries of the old cluster, if it differs from --archive
+    #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_SEGMENTS_FROM", value_name = "LOCATION")]
+    segments_from: Option<String>,
     /// URL of the S3 server [default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or that of Amazon]
     #[arg(long, global = true, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_ENDPOINT", value_name = "URL")]
     archive_endpoint: Option<String>,
@@ -35,6 +46,21 @@ pub struct StoreArguments {
 }
 
 impl StoreArguments {
+    /// The options that these flags set. Fails with a message for the operator. Sends no request.
+    pub fn options(&self) -> Result<ArchiveOptions, String> {
+        let open = |flag: &str, location: &Option<String>, encryption| {
+            let store = location.as_ref().map(|location| self.open(location, encryption));
+            store.transpose().map_err(|problem| format!("{flag}: {problem}"))
+        };
+        Ok(ArchiveOptions {
+            store: open("--archive", &self.archive, self.archive_encryption.clone())?,
+            encryption: self.archive_encryption.clone(),
+            source_cluster: self.source_cluster.clone(),
+            segments_from: open("--segments-from", &self.segments_from, None)?,
+            ..ArchiveOptions::default()
+        })
+    }
+
     /// Fails with a message for the operator. Sends no request.
     pub fn open(&self, location: &str, encryption: Option<Encryption>) -> Result<Arc<dyn ObjectStore>, String> {
         let options = S3Options {
@@ -48,15 +74,6 @@ impl StoreArguments {
         millstream_objects::open(location, &options)
     }
 
-    /// Opens a store for a tool, which repeats its reads after temporary failures.
-    pub(super) fn open_with_retries(
-        &self,
-        location: &str,
-        on_progress: &OnProgress,
-    ) -> Result<Arc<dyn ObjectStore>, ArchiveError> {
-        Ok(Retries::reporting_to(on_progress).around(self.open(location, None).map_err(ArchiveError::Invalid)?))
-    }
-
     /// The archive at a URL or in a directory. `None` for other paths, which are those of backup files.
     pub(super) async fn archive_at(
         &self,
@@ -67,7 +84,8 @@ impl StoreArguments {
         if !location.contains("://") && !millstream_objects::is_directory(source).await? {
             return Ok(None);
         }
-        let store = self.open_with_retries(&location, on_progress)?;
+        let store = self.open(&location, None).map_err(ArchiveError::Invalid)?;
+        let store = Retries::reporting_to(on_progress).around(store);
         Archive::select(&store, self.source_cluster.as_deref()).await.map(Some)
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 /// Why a node is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldKind {
-    /// It was restored with `--hold`.
+    /// It was restored, and waits for an operator.
     Held,
     /// Its cluster began empty beside the archive of an earlier one.
     Empty,

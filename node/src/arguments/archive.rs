@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::Args;
 use millstream_node::config::ArchiveOptions;
 use millstream_node::offline::{ARCHIVE_HEADING, StoreArguments};
-use millstream_objects::Encryption;
 
 /// A shorter window would make bases all the time.
 const WINDOW_MIN: Duration = Duration::from_secs(10);
@@ -14,25 +13,15 @@ const CACHE_BYTES_MIN: usize = 16 << 20;
 
 #[derive(Args)]
 pub(crate) struct ArchiveArguments {
-    /// Where the cluster keeps its continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share. Each URL can have
-    /// its own settings, as in ?region=NAME&endpoint=URL&credentials-file=FILE
-    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
-    archive: Option<String>,
     /// How much of the past can be restored; older objects are deleted
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_WINDOW", value_name = "TIME", default_value = "7d", value_parser = window)]
     archive_window: Duration,
-    /// Server-side encryption of new objects: s3, kms or kms:KEY [default: that of the bucket]
-    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_ENCRYPTION", value_name = "KIND")]
-    archive_encryption: Option<Encryption>,
     /// Makes a node without data a standby: it follows this archive and serves only reads, until `millstream cluster release`
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_STANDBY_OF", value_name = "LOCATION")]
     standby_of: Option<String>,
     /// Memory for old entries that were read from the archive; each concurrent reader needs 10 MiB
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE_CACHE_BYTES", value_name = "SIZE", default_value = "128MiB", value_parser = cache_bytes)]
     archive_cache_bytes: usize,
-    /// For a restored cluster: the archive with the offloaded entries of the old cluster, if it differs from --archive
-    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_SEGMENTS_FROM", value_name = "LOCATION")]
-    segments_from: Option<String>,
     #[command(flatten)]
     pub(crate) store: StoreArguments,
 }
@@ -53,19 +42,12 @@ fn cache_bytes(text: &str) -> Result<usize, String> {
 impl ArchiveArguments {
     /// Fails with a message for the operator.
     pub(super) fn options(&self) -> Result<ArchiveOptions, String> {
-        let open = |flag: &str, location: &Option<String>, encryption| {
-            let store = location.as_ref().map(|location| self.store.open(location, encryption));
-            store.transpose().map_err(|problem| format!("{flag}: {problem}"))
-        };
+        let source = self.standby_of.as_ref().map(|location| self.store.open(location, None));
         Ok(ArchiveOptions {
-            store: open("--archive", &self.archive, self.archive_encryption.clone())?,
-            encryption: self.archive_encryption.clone(),
-            source: open("--standby-of", &self.standby_of, None)?,
-            source_cluster: self.store.source_cluster.clone(),
+            source: source.transpose().map_err(|problem| format!("--standby-of: {problem}"))?,
             window: self.archive_window,
             cache_bytes: self.archive_cache_bytes,
-            segments_from: open("--segments-from", &self.segments_from, None)?,
-            ..ArchiveOptions::default()
+            ..self.store.options()?
         })
     }
 }

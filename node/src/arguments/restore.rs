@@ -14,9 +14,6 @@ pub(crate) struct RestoreFlags {
     /// The archive that --restore reads [default: --archive]
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_RESTORE_FROM", value_name = "LOCATION")]
     restore_from: Option<String>,
-    /// After --restore, the cluster is read-only, and no retention, expiry or schedule runs until `millstream cluster release`
-    #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_RESTORE_HOLD")]
-    restore_hold: bool,
 }
 
 impl RestoreFlags {
@@ -28,8 +25,8 @@ impl RestoreFlags {
     ) -> Result<Option<RestoreOptions>, String> {
         let from = self.restore_from.as_deref().filter(|text| !text.is_empty());
         let Some(text) = self.restore.as_deref().filter(|text| !text.is_empty()) else {
-            if from.is_some() || self.restore_hold {
-                return Err("--restore-from and --restore-hold need --restore, such as --restore latest".to_owned());
+            if from.is_some() {
+                return Err("--restore-from needs --restore, such as --restore latest".to_owned());
             }
             return Ok(None);
         };
@@ -42,7 +39,7 @@ impl RestoreFlags {
             Some(location) => stores.open(location, None).map_err(|problem| format!("--restore-from: {problem}"))?,
             None => archive.store.clone().ok_or("--restore needs --archive or --restore-from")?,
         };
-        Ok(Some(RestoreOptions { store, point, is_held: self.restore_hold }))
+        Ok(Some(RestoreOptions { store, point }))
     }
 }
 

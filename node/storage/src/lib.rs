@@ -17,7 +17,7 @@ pub mod wal;
 
 pub use data_dir::{DataDir, DataDirError, Identity, Inspected, Restoring, check_engine, engine_of};
 pub use scratch::Scratch;
-pub use snapshot_file::{SnapshotFile, SnapshotWriter};
+pub use snapshot_file::{SnapshotEncoder, SnapshotFile, SnapshotWriter};
 pub use store::{
     Batch, NextGeneration, PackSizes, Rebuild, Reusable, Rows, StateDir, StateStore, StoreError, Verified, verify_all,
 };

@@ -24,6 +24,7 @@ const BLOCK_BYTES: usize = 256 << 10;
 /// The limit of a block. A block is this large only if one row is.
 const BLOCK_BYTES_MAX: u32 = 1 << 30;
 const BLOCK_HEADER: usize = 8;
+const ROW_HEADER: usize = 8;
 const TRAILER: u32 = u32::MAX;
 const TRAILER_BYTES: u64 = 16;
 
@@ -35,8 +36,7 @@ pub struct SnapshotWriter {
     block: Vec<u8>,
     /// Where the block will be written.
     offset: u64,
-    crc: u32,
-    rows: u64,
+    encoder: SnapshotEncoder,
 }
 
 impl SnapshotWriter {
@@ -50,29 +50,17 @@ impl SnapshotWriter {
         let world = world.clone();
         let path = path.to_owned();
         let offset = MAGIC.len() as u64;
-        Ok(Self { world, path, file, block: vec![0; BLOCK_HEADER], offset, crc: 0, rows: 0 })
+        Ok(Self { world, path, file, block: vec![0; BLOCK_HEADER], offset, encoder: SnapshotEncoder::default() })
     }
 
     /// Fails if the row is too large for a block: about 1 GiB.
     pub fn row(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        let too_large = || io::Error::new(io::ErrorKind::InvalidInput, "a row too large for a snapshot");
-        let bytes = key.len().saturating_add(value.len());
-        if (BLOCK_BYTES_MAX as usize - BLOCK_BYTES) <= bytes {
-            return Err(too_large());
-        }
-        self.block.extend_from_slice(&(key.len() as u32).to_le_bytes());
-        self.block.extend_from_slice(&(value.len() as u32).to_le_bytes());
-        self.block.extend_from_slice(key);
-        self.block.extend_from_slice(value);
-        self.rows += 1;
+        self.encoder.push_row(&mut self.block, key, value)?;
         if BLOCK_BYTES <= self.block.len() { self.write_block() } else { Ok(()) }
     }
 
     fn write_block(&mut self) -> io::Result<()> {
-        let (header, rows) = self.block.split_at_mut(BLOCK_HEADER);
-        self.crc = crc32c::crc32c_append(self.crc, rows);
-        header[..4].copy_from_slice(&(rows.len() as u32).to_le_bytes());
-        header[4..].copy_from_slice(&self.crc.to_le_bytes());
+        self.encoder.seal(&mut self.block);
         self.file.write_all_at(&self.block, self.offset)?;
         self.offset += self.block.len() as u64;
         self.block.truncate(BLOCK_HEADER);
@@ -84,17 +72,78 @@ impl SnapshotWriter {
         if BLOCK_HEADER < self.block.len() {
             self.write_block()?;
         }
-        let mut trailer = [0; TRAILER_BYTES as usize];
-        let count = self.rows.to_le_bytes();
-        trailer[..4].copy_from_slice(&TRAILER.to_le_bytes());
-        trailer[4..8].copy_from_slice(&crc32c::crc32c_append(self.crc, &count).to_le_bytes());
-        trailer[8..].copy_from_slice(&count);
-        self.file.write_all_at(&trailer, self.offset)?;
+        self.file.write_all_at(&self.encoder.trailer(), self.offset)?;
         self.file.sync()?;
         if let Some(directory) = self.path.parent() {
             self.world.fs.sync_dir(directory)?;
         }
         Ok(self.offset + TRAILER_BYTES)
+    }
+}
+
+/// Makes the blocks and the trailer of a file, without writing them.
+#[derive(Default)]
+pub struct SnapshotEncoder {
+    crc: u32,
+    rows: u64,
+}
+
+impl SnapshotEncoder {
+    pub const TRAILER_BYTES: u64 = TRAILER_BYTES;
+
+    /// For further rows of a complete file. They take the place of its trailer. Blocks.
+    pub fn continuing(file: &dyn File) -> io::Result<Self> {
+        let (mut offset, mut crc) = (MAGIC.len() as u64, 0);
+        loop {
+            // Each block is followed by at least as many bytes.
+            let mut header = [0; TRAILER_BYTES as usize];
+            file.read_exact_at(&mut header, offset)?;
+            let mut header = &header[..];
+            let (length, next_crc) = (header.get_u32_le(), header.get_u32_le());
+            if length == TRAILER {
+                return Ok(Self { crc, rows: header.get_u64_le() });
+            }
+            offset += BLOCK_HEADER as u64 + u64::from(length);
+            crc = next_crc;
+        }
+    }
+
+    /// The length of a [block](Self::block) whose key and value have this many bytes together.
+    pub fn block_bytes(row_bytes: u64) -> u64 {
+        (BLOCK_HEADER + ROW_HEADER) as u64 + row_bytes
+    }
+
+    /// The next block, with this one row.
+    pub fn block(&mut self, key: &[u8], value: &[u8]) -> io::Result<Vec<u8>> {
+        let mut block = vec![0; BLOCK_HEADER];
+        self.push_row(&mut block, key, value)?;
+        self.seal(&mut block);
+        Ok(block)
+    }
+
+    pub fn trailer(&self) -> Vec<u8> {
+        let count = self.rows.to_le_bytes();
+        [&TRAILER.to_le_bytes()[..], &crc32c::crc32c_append(self.crc, &count).to_le_bytes(), &count].concat()
+    }
+
+    fn push_row(&mut self, block: &mut Vec<u8>, key: &[u8], value: &[u8]) -> io::Result<()> {
+        if (BLOCK_BYTES_MAX as usize - BLOCK_BYTES) <= key.len().saturating_add(value.len()) {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a row too large for a snapshot"));
+        }
+        block.extend_from_slice(&(key.len() as u32).to_le_bytes());
+        block.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        block.extend_from_slice(key);
+        block.extend_from_slice(value);
+        self.rows += 1;
+        Ok(())
+    }
+
+    /// Fills in the header of a block.
+    fn seal(&mut self, block: &mut [u8]) {
+        let (header, rows) = block.split_at_mut(BLOCK_HEADER);
+        self.crc = crc32c::crc32c_append(self.crc, rows);
+        header[..4].copy_from_slice(&(rows.len() as u32).to_le_bytes());
+        header[4..].copy_from_slice(&self.crc.to_le_bytes());
     }
 }
 
@@ -148,7 +197,7 @@ impl SnapshotFile {
                 return Ok(None);
             }
         }
-        if self.block.len() < 8 {
+        if self.block.len() < ROW_HEADER {
             return Err(self.damaged("a row is truncated"));
         }
         let key = self.block.get_u32_le() as usize;

@@ -5,11 +5,14 @@
 
 use std::time::Instant;
 
+use millstream_node::archive::{Archive, Until};
+use millstream_node::archiver::restore_archive;
 use millstream_node::config::Engine;
 use millstream_node::storage::StateDir;
 use millstream_node::world::World;
 
-use super::offload::{KEEP_NOTHING, configure, wait_for, with_segments};
+use super::offload::{KEEP_NOTHING, SmallDisk, configure, wait_for, with_segments};
+use super::restore::restore_options;
 use super::*;
 use crate::support::{TIMEOUT, image, incompressible, with_stable_leader};
 
@@ -165,6 +168,70 @@ fn a_finalization_works_with_redb() {
     wait_until_final(&cluster);
     assert_eq!(slow_log(&cluster), [""; 0]);
     assert_eq!(texts.found_in(&files_and_rows(&mut cluster, 1)), ["kept"]);
+}
+
+/// A cluster whose only base has all texts, and whose log has their deletion and a finalization.
+fn start_finalized() -> (Cluster, Arc<MemoryStore>, Texts) {
+    let store = Arc::default();
+    let cluster = Cluster::start(1, |config| {
+        with_segments(&store)(config);
+        config.checkpoint.entries = 20;
+    });
+    wait_until_restorable(&cluster);
+    let texts = write_and_delete(&cluster, &store);
+    finalize(&cluster);
+    wait_until_restorable(&cluster);
+    (cluster, store, texts)
+}
+
+#[test]
+fn a_restore_to_a_point_after_a_finalization_leaves_no_deleted_text() {
+    let (source, store, texts) = start_finalized();
+    drop(source);
+    let small_disk = World { fs: Arc::new(SmallDisk), ..World::real() };
+    for (engine, world, has_room) in
+        [(Engine::Sled, World::real(), true), (Engine::Redb, World::real(), true), (Engine::Redb, small_disk, false)]
+    {
+        let own = Arc::default();
+        let mut cluster = Cluster::prepare(1, |config| {
+            with_segments(&own)(config);
+            (config.engine, config.archive.segments_from) = (engine, Some(store.clone() as _));
+        });
+        run(async {
+            let archive = Archive::select(&(store.clone() as _), None).await?;
+            restore_archive(&world, archive, Until::End, &restore_options(&cluster, false), Arc::new(drop)).await
+        })
+        .expect("restored");
+        // Without room for a second copy, the running node removes the text.
+        let files: Vec<_> = image(&cluster.data_dir(1)).into_values().collect();
+        assert_eq!(texts.found_in(&files) == ["kept"], has_room, "{engine:?}: {:?}", texts.found_in(&files));
+        cluster.boot(1).expect("it starts");
+        wait_until_final(&cluster);
+        assert_eq!(texts.found_in(&files_and_rows(&mut cluster, 1)), ["kept"]);
+    }
+}
+
+#[test]
+fn a_standby_confirms_a_finalization_unless_it_cannot_follow() {
+    let (source, store, texts) = start_finalized();
+    let mut standby = Cluster::prepare(1, |config| {
+        with_short_intervals(config);
+        config.archive.source = Some(store.clone());
+    });
+    standby.boot(1).expect("it starts");
+    let unfinished = |standby: &Cluster| {
+        let status = run(async { standby.client([1]).call(pb::GetDeletionsRequest::default()).await }).ok()?;
+        (0 < status.log_index).then(|| status.unfinished_nodes.into_values().collect::<String>())
+    };
+    standby.eventually("the confirmation", || unfinished(&standby).filter(String::is_empty));
+    wait_for_problem(&standby, "has no copy of the offloaded entries");
+    assert_eq!(texts.found_in(&files_and_rows(&mut standby, 1)), ["kept"]);
+
+    drop(source);
+    store.objects().clear();
+    standby.eventually("the doubt", || {
+        unfinished(&standby).filter(|why| why.contains("may not know the last finalization"))
+    });
 }
 
 #[test]

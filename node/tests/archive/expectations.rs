@@ -194,8 +194,7 @@ fn a_restore_with_fewer_nodes_says_why_it_is_held_and_lacks_voters() {
         with_archive(&store)(config);
         // The old cluster counts as alive for 150 intervals.
         config.archive.interval = Duration::from_secs(1);
-        config.archive.restore =
-            Some(RestoreOptions { store: store.clone(), point: RestorePoint::Latest, is_held: false });
+        config.archive.restore = Some(RestoreOptions { store: store.clone(), point: RestorePoint::Latest });
     });
     cluster.boot(1).expect("it starts");
     let problems = ["has had 3 voters, and now has 1", "has had more nodes than --initial-members names"];

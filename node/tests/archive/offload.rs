@@ -6,13 +6,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use millstream_node::archive::Until;
-use millstream_node::config::Engine;
-use millstream_node::world::{File, Fs, OpenMode, RealFs};
+use millstream_node::config::{ArchiveOptions, Engine};
+use millstream_node::replica::{self, Offloaded};
+use millstream_node::world::{File, Fs, OpenMode, RealFs, World};
 use pb::recover_key_request::Before;
 
 use super::recover::recover;
-use super::restore::restore;
+use super::restore::{restore, restore_options};
 use super::*;
+use crate::storage::backup::{back_up, restore_to};
 use crate::support::fs::delegate_to_real_fs;
 use crate::support::{incompressible, with_stable_leader};
 
@@ -141,7 +143,6 @@ fn a_missing_or_damaged_segment_is_named_until_it_is_back() {
 #[test]
 fn entries_return_and_segments_without_a_record_leave_the_store_of_an_idle_cluster() {
     let (cluster, store) = start_with(1, |config| config.archive.window = Duration::from_secs(2));
-    assert!(run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
     let orphan = paths(&store, "segments")[0].rsplit_once('-').expect("a name").0.to_owned() + "-7";
     store.objects().insert(orphan, "an interrupted upload".into());
     configure(&cluster, "old", Some(pb::LocalLimits::default())).expect("switched off");
@@ -150,7 +151,6 @@ fn entries_return_and_segments_without_a_record_leave_the_store_of_an_idle_clust
         ["segments", "tombstones"].iter().all(|it| paths(&store, it).is_empty()).then_some(())
     });
     assert_same(&cluster, &["XRANGE @ - +"]);
-    assert!(!run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
 }
 
 /// A disk of this size for the store. The log is on a large one, so that purging it frees nothing for the store.
@@ -265,23 +265,81 @@ fn a_deleted_stream_is_recovered_with_its_segments_and_limits() {
     assert_same(&cluster, &["XRANGE @ - +", "XREADGROUP GROUP g c STREAMS @ 0"]);
 }
 
-#[test]
-fn the_check_of_a_backup_says_that_it_lacks_the_segments() {
+/// Backs up a cluster that has offloaded and loaded segments, and loses it together with its archive.
+fn back_up_and_lose(file: &Path) {
     let (cluster, _) = start_with(1, |_| {});
+    assert_same(&cluster, &["XGROUP CREATE @ g 1000", "XREADGROUP GROUP g c COUNT 5 STREAMS @ >", "XDEL @ 2222"]);
+    run(async { back_up(&cluster.client([1]), file).await });
+}
+
+fn assert_restored(cluster: &Cluster) {
+    assert_eq!(ask(cluster, "XLEN old"), format!(":{}", ENTRIES - 1));
+    assert_same(cluster, &["XRANGE @ - +", "XPENDING @ g", "XREADGROUP GROUP g c COUNT 500 STREAMS @ >"]);
+}
+
+#[test]
+fn a_backup_restores_offloaded_entries_without_any_archive() {
+    let mut cluster = Cluster::prepare(1, with_resp);
     let file = cluster.directory.path().join("backup");
-    run(async {
-        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
-        assert!(backup.needs_segments);
-        std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
-    });
-    let verify = |flags: &[&str]| {
-        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_millstream-node"));
-        let output = program.args(["archive", "verify"]).args(flags).arg(&file).output().expect("it runs");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).expect("text")
-    };
-    assert!(verify(&[]).contains("not contained and not checked: the old entries in 29 segments"));
-    assert!(verify(&["--json"]).contains(r#""segments_not_contained":29"#));
+    back_up_and_lose(&file);
+    assert_eq!(restore_to(&file, cluster.data_dir(1)).expect("restored").segments, 0);
+    cluster.boot(1).expect("it starts");
+    cluster.leader();
+    assert_restored(&cluster);
+    assert_eq!(cluster.status(1).archive, None);
+
+    // The stream has kept its limits.
+    cluster.stop(1);
+    with_segments(&Arc::default())(cluster.configs.get_mut(&1).expect("a node"));
+    cluster.boot(1).expect("it starts");
+    wait_for(&cluster, "old", |info| 2_000 < info.offloaded_entries);
+    assert_same(&cluster, &["XRANGE @ - +"]);
+}
+
+#[test]
+fn the_offloaded_entries_of_a_backup_go_to_the_new_archive_if_the_disk_is_too_small() {
+    let store = Arc::default();
+    let mut cluster = Cluster::prepare(1, with_segments(&store));
+    let file = cluster.directory.path().join("backup");
+    back_up_and_lose(&file);
+    let world = World { fs: Arc::new(SmallDisk), ..World::real() };
+    let asked = restore_options(&cluster, false);
+    let restore = |archive| run(replica::restore(&world, &file, &asked, Offloaded::Restored(archive)));
+    let none = ArchiveOptions::default();
+    assert!(restore(&none).expect_err("no room").to_string().contains("pass --archive"));
+    assert!(!cluster.data_dir(1).exists());
+    restore(&cluster.configs[&1].archive).expect("restored");
+    assert!(25 < paths(&store, "segments").len());
+    cluster.boot(1).expect("it starts");
+    cluster.leader();
+    assert_restored(&cluster);
+    wait_until_restorable(&cluster);
+    wait_for_no_problem(&cluster);
+}
+
+/// Reports that it is nearly full.
+pub(super) struct SmallDisk;
+
+impl Fs for SmallDisk {
+    delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, lock);
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        RealFs.open(path, mode)
+    }
+
+    fn free_bytes(&self, _: &Path) -> io::Result<u64> {
+        Ok(1_000)
+    }
+}
+
+#[test]
+fn a_backup_lacks_offloaded_entries_only_on_request() {
+    let (cluster, store) = start_with(1, |_| {});
+    let path = paths(&store, "segments").swap_remove(10);
+    store.objects().remove(&path);
+    let error = run(async { cluster.client([1]).backup().await }).expect_err("incomplete").to_string();
+    assert!(error.contains("--without-offloaded") && error.contains("lacks 1 of the 29 segments"), "{error}");
+    assert!(run(async { cluster.client([1]).backup_without_offloaded().await }).expect("a backup").needs_segments);
 }
 
 /// That is the case if `--archive` names a local directory on each machine.

@@ -123,6 +123,31 @@ fn appends_in_the_log_entry_of_the_mistake_return_too() {
     assert_eq!(recover(&cluster, "s", "old", before_last_event(&cluster, "s")).expect("recovered").length, 3);
 }
 
+#[test]
+fn a_copy_under_a_new_name_writes_no_dead_letters() {
+    let (cluster, _) = start(1);
+    write(
+        &cluster,
+        &[
+            "XGROUP CREATE orders g 0 MKSTREAM",
+            "XGROUP POLICY orders g LEASE 3600000 MAXDELIVERIES 1 MAXWAIT 3600000 DEADLETTER dead ORDERBY customer",
+            "XADD orders * customer a",
+            "XREADGROUP GROUP g worker STREAMS orders >",
+            "XADD orders * customer b",
+        ],
+    );
+    let before = Before::BeforeLogIndex(wait_until_restorable(&cluster) + 1);
+    let pending = ask(&cluster, "XPENDING orders g");
+    write(&cluster, &["DEL orders"]);
+    let copy = recover(&cluster, "orders", "copy", before).expect("recovered");
+    assert_eq!(copy.notes, ["the policies of the copy have no lease and no dead-letter stream"]);
+    assert!(!cluster.server(1).replica().with_state(State::changes_with_time));
+    assert_eq!(ask(&cluster, "XPENDING copy g"), pending);
+    let policy = ask(&cluster, "XINFO POLICY copy g");
+    assert!(policy.contains(r#""dead-letter" nil "order-by" "customer""#), "{policy}");
+    assert!(recover(&cluster, "orders", "copy", before).expect("it can be repeated").was_present);
+}
+
 /// Runs an undo as `history` has offered it.
 fn undo(cluster: &Cluster, event: &pb::HistoryEvent, dry_run: bool) -> pb::Undone {
     let before = event.at.map(|at| pb::undo_request::Before::BeforeLogIndex(at.log_index));

@@ -2,15 +2,29 @@
 
 use std::path::Path;
 
+use millstream_client::{ConfigureStream, Retention};
 use millstream_node::archive::{Archive, Until};
 use millstream_node::archiver::restore_archive;
-use millstream_node::config::Engine;
-use millstream_node::replica::{Restore, Restored};
+use millstream_node::config::{RestoreOptions, RestorePoint};
+use millstream_node::replica::{HoldKind, Restore, Restored};
 use millstream_node::world::World;
 use millstream_objects::{ObjectStore, S3Options};
 
 use super::*;
+use crate::storage::backup::{back_up, restore_to};
 use crate::support::{image, peer, wipe, write_image};
+
+pub(super) fn restore_options(to: &Cluster, is_held: bool) -> Restore {
+    Restore {
+        data_dir: to.data_dir(1),
+        node_id: 1,
+        peer_advertise: peer(1),
+        engine: to.configs[&1].engine,
+        segment_bytes: 1 << 20,
+        with_users: true,
+        is_held,
+    }
+}
 
 /// Restores the node of a cluster that has not started yet.
 pub(super) fn restore(
@@ -19,16 +33,7 @@ pub(super) fn restore(
     to: &Cluster,
     is_held: bool,
 ) -> Result<Restored, String> {
-    let (data_dir, engine) = (to.data_dir(1), Engine::default());
-    let asked = Restore {
-        data_dir,
-        node_id: 1,
-        peer_advertise: peer(1),
-        engine,
-        segment_bytes: 1 << 20,
-        with_users: true,
-        is_held,
-    };
+    let asked = restore_options(to, is_held);
     run(async {
         let archive = Archive::select(&store, None).await?;
         restore_archive(&World::real(), archive, until, &asked, Arc::new(drop)).await
@@ -39,6 +44,67 @@ pub(super) fn restore(
 /// All objects except the heartbeat and the report of a conflict.
 fn without_status(store: &MemoryStore) -> Vec<(String, bytes::Bytes)> {
     store.objects().clone().into_iter().filter(|(path, _)| !path.contains("/status/")).collect()
+}
+
+#[test]
+fn a_restore_is_held_if_time_alone_changes_its_data() {
+    let (source, _) = start(1);
+    let group = "XGROUP CREATE s g 0";
+    let cases: [(&[&str], bool); 9] = [
+        (&["SET k v", "XADD s IDMP shop first * f v", group, "XREADGROUP GROUP g c STREAMS s >"], false),
+        (&[group, "XGROUP POLICY s g LEASE 3600000"], false),
+        (&["SET k v EX 3600"], true),
+        (&["HSET h f v", "HEXPIRE h 3600 FIELDS 1 f"], true),
+        (&["EXPIRE s 3600"], true),
+        (&["XSCHEDULE ADD s DELAY 3600000 f v"], true),
+        (&["XSCHEDULE REPEAT s tick EVERY 3600000 f v"], true),
+        (&[group, "XGROUP POLICY s g LEASE 3600000", "XREADGROUP GROUP g c STREAMS s >"], true),
+        (&[group, "XGROUP POLICY s g MAXWAIT 3600000 DEADLETTER dead"], true),
+    ];
+    let is_held = || {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("backup");
+        run(async { back_up(&source.client([1]), &file).await });
+        let restored = restore_to(&file, directory.path().join("node")).expect("restored");
+        assert_eq!(restored.overdue, Default::default(), "nothing is due yet");
+        restored.is_held
+    };
+    for (requests, expected) in cases {
+        write(&source, &["FLUSHALL", "XADD s * f v"]);
+        write(&source, requests);
+        assert_eq!(is_held(), expected, "{requests:?}");
+    }
+    write(&source, &["FLUSHALL", "XADD s * f v"]);
+    retain(&source, Retention { max_length: Some(5), ..Retention::default() });
+    assert!(!is_held());
+    retain(&source, Retention { max_age: Some(Duration::from_secs(3_600)), ..Retention::default() });
+    assert!(is_held());
+}
+
+fn retain(cluster: &Cluster, retention: Retention) {
+    let request = ConfigureStream::of("s").retention(retention);
+    run(async { cluster.client([1]).configure_stream(request).await }).expect("configured");
+}
+
+#[test]
+fn an_empty_node_that_restores_a_wrong_retention_keeps_the_entries() {
+    let (source, store) = start(1);
+    script(&source, "for n = 1, 10 do redis.call('XADD', 's', n, 'f', 'v') end");
+    retain(&source, Retention { max_length: Some(1), ..Retention::default() });
+    source.eventually("the trim", || (ask(&source, "XLEN s") == ":1").then_some(()));
+    let key = millstream_streams::Key::new("s").expect("a name");
+    let trim = source.server(1).replica().with_state(|state| state.last_change_index(&key)).expect("an index");
+    wait_until_restorable(&source);
+    drop(source);
+
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.archive.restore = Some(RestoreOptions { store: store.clone(), point: RestorePoint::BeforeIndex(trim) });
+    });
+    assert_eq!(cluster.status(1).hold, Some(HoldKind::Held));
+    assert_eq!(ask(&cluster, "XLEN s"), ":10");
+    call(&cluster, pb::ReleaseRequest {}).expect("released");
+    cluster.eventually("the trim", || (ask(&cluster, "XLEN s") == ":1").then_some(()));
 }
 
 #[test]
@@ -58,7 +124,7 @@ fn a_held_node_deletes_nothing_until_it_is_released() {
     source.stop(1);
 
     let mut cluster = Cluster::prepare(1, with_resp);
-    let restored = restore(store, Until::Index(index), &cluster, true).expect("restored");
+    let restored = restore(store, Until::Index(index), &cluster, false).expect("restored");
     assert_eq!(
         (restored.log_index, restored.keys, restored.overdue.keys, restored.overdue.scheduled),
         (index, 3, 1, 1)

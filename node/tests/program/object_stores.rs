@@ -164,31 +164,51 @@ fn a_restore_outlasts_slow_down_and_ends_at_a_wrong_bucket() {
     assert!(code == Some(0) && output.contains("restored 2 keys up to log index 13"), "{output}");
 }
 
+/// Runs `millstream-node`, and checks its exit code and a part of its output.
+fn expect(directory: &Path, arguments: &str, expected_code: i32, part: &str) {
+    let (code, output) = tool(directory, arguments);
+    assert!(code == Some(expected_code) && output.contains(part), "{arguments}: {code:?}: {output}");
+}
+
 #[test]
-fn the_check_of_a_backup_finds_missing_and_damaged_segments() {
+fn no_tool_passes_offloaded_entries_that_it_cannot_read() {
     let directory = tempfile::tempdir().expect("a directory");
+    let check = |arguments: &str, code, part: &str| expect(directory.path(), arguments, code, part);
     let archive = directory.path().join("archive");
     let store = millstream_objects::open(&archive.to_string_lossy(), &S3Options::default()).expect("a directory");
-    let cluster = start_with_segments(store);
-    let segments = run(async {
-        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
-        let content = backup.read(0, backup.length() as usize).await.expect("read");
-        std::fs::write(directory.path().join("backup"), content).expect("written");
-        archive.join(&*backup.cluster_id).join("segments")
-    });
-    drop(cluster);
-    let check = |flags: &str, expected_code, part: &str| {
-        let (code, output) = tool(directory.path(), &format!("archive verify backup {flags}"));
-        assert!(code == Some(expected_code) && output.contains(part), "{flags}: {code:?}: {output}");
-    };
-    check("--archive archive --all --json", 0, r#""segments_not_contained":3,"segments_in_archive":3"#);
-    check("--archive other", 2, "there is no archive at /");
+    let mut cluster = start_with_segments(store);
+    let segments = archive.join(&*cluster.status(1).cluster_id).join("segments");
+    cluster.stop(1);
+    let backup = format!("backup --data-dir {}", cluster.data_dir(1).display());
+    let exists = |name: &str| directory.path().join(name).exists();
+
+    check(&format!("{backup} whole"), 2, "pass the node's --archive, or --without-offloaded");
+    assert!(!exists("whole") && !exists("whole.partial"));
+    check(&format!("{backup} whole --archive archive"), 0, "wrote");
+    check(&format!("{backup} small --without-offloaded"), 0, "not contained: the offloaded entries in 3 segments");
+
+    check("archive verify small", 2, "--archive LOCATION");
+    check("archive verify small --archive other", 2, "there is no archive at /");
+    check("archive verify small --archive archive --json", 0, r#""segments_not_contained":3,"segments_in_archive":3"#);
+    check("restore small --data-dir first", 2, "--archive or --segments-from, or pass --without-offloaded");
+    assert!(!exists("first"));
+    check("restore small --data-dir first --segments-from archive", 0, "3 segments in the archive of the old cluster");
+
     let segment = segments.read_dir().expect("a folder").flatten().next().expect("a segment").path();
     std::fs::write(&segment, "damaged").expect("written");
-    check("--archive archive --all", 1, "is damaged");
+    check("archive verify small --archive archive", 1, "is damaged");
+    check(&format!("{backup} later --archive archive"), 2, "is damaged");
     std::fs::remove_file(segment).expect("removed");
-    check("--archive archive", 1, "the archive lacks 1 of the 3 segments");
-    check("", 0, "not checked");
+    check("archive verify small --archive archive", 1, "the archive lacks 1 of the 3 segments");
+    check("restore small --data-dir second --archive archive", 2, "the archive lacks 1 of the 3 segments");
+    check("restore small --data-dir second --without-offloaded", 0, "restored 1 key");
+    assert!(!exists("later"));
+
+    std::fs::remove_dir_all(archive).expect("removed");
+    check("archive verify whole", 0, "all checksums match");
+    check("restore whole --data-dir third", 0, "restored 1 key");
+    check("verify --data-dir third", 0, "no damage found");
+    check("restore whole --data-dir fourth --archive new", 0, "now in 3 segments at /");
 }
 
 #[test]

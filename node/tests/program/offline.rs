@@ -296,10 +296,7 @@ fn a_node_that_has_no_cluster_id_yet_gives_a_backup_of_its_writes() {
 fn a_restore_keeps_the_engine_of_the_backup_unless_one_is_named() {
     let cluster = Cluster::start(1, |config| config.engine = Engine::Redb);
     let file = cluster.directory.path().join("backup");
-    run(async {
-        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
-        std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
-    });
+    run(async { crate::storage::backup::back_up(&cluster.client([1]), &file).await });
     let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/data-e84e9cd/redb.backup");
     for (file, flags, engine) in
         [(&file, &[][..], Engine::Redb), (&file, &["--engine=memory"], Engine::Memory), (&earlier, &[], Engine::Sled)]

@@ -132,6 +132,8 @@ fn restore_errors() -> Vec<RestoreError> {
     let mut all = vec![
         RestoreError::Backup { path: "backup".into(), problem: "it is damaged".into() },
         RestoreError::NotEmpty { path: "data".into() },
+        RestoreError::LacksSegments { segments: 3, problem: "no archive is named".into() },
+        RestoreError::NoRoomForSegments { needed: 2, free: 1 },
         RestoreError::Io { path: "data".into(), source: io() },
     ];
     all.extend(wal_errors().into_iter().map(RestoreError::Wal));
@@ -142,6 +144,8 @@ fn restore_errors() -> Vec<RestoreError> {
             RestoreError::Archive(_) => {}
             RestoreError::Backup { .. }
             | RestoreError::NotEmpty { .. }
+            | RestoreError::LacksSegments { .. }
+            | RestoreError::NoRoomForSegments { .. }
             | RestoreError::DataDir(_)
             | RestoreError::Wal(_)
             | RestoreError::Store(_)
@@ -153,7 +157,9 @@ fn restore_errors() -> Vec<RestoreError> {
 
 #[test]
 fn every_start_error_names_a_remedy() {
-    const REMEDIES: [&str; 11] = [
+    const REMEDIES: [&str; 13] = [
+        "name the archive",
+        "pass --archive",
         "or set --insecure",
         "start the node again",
         "start the version that wrote it",

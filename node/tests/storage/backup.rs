@@ -11,7 +11,7 @@ use crate::support::{Cluster, peer, run};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, CreateGroup, EntryId, ErrorReason, GroupPosition, Range, ReadGroup};
 use millstream_node::config::Engine;
-use millstream_node::replica::{Restore, restore};
+use millstream_node::replica::{Offloaded, Restore, restore};
 use millstream_node::world::World;
 
 async fn append(client: &Client, stream: &str, number: usize) -> EntryId {
@@ -24,7 +24,7 @@ async fn entries(client: &Client, stream: &str) -> Vec<(EntryId, Vec<u8>)> {
 }
 
 /// Writes a backup to a file, and returns its log index.
-pub(super) async fn back_up(client: &Client, path: &Path) -> u64 {
+pub(crate) async fn back_up(client: &Client, path: &Path) -> u64 {
     let mut backup = client.backup().await.expect("begun");
     let mut bytes = Vec::new();
     while let Some(piece) = backup.next().await.expect("goes on") {
@@ -35,7 +35,7 @@ pub(super) async fn back_up(client: &Client, path: &Path) -> u64 {
     backup.log_index
 }
 
-pub(super) fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_node::replica::Restored, String> {
+pub(crate) fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_node::replica::Restored, String> {
     let asked = Restore {
         data_dir,
         node_id: 1,
@@ -45,7 +45,8 @@ pub(super) fn restore_to(file: &Path, data_dir: PathBuf) -> Result<millstream_no
         with_users: true,
         is_held: false,
     };
-    run(restore(&World::real(), file, &asked)).map_err(|error| error.to_string())
+    run(restore(&World::real(), file, &asked, Offloaded::Restored(&Default::default())))
+        .map_err(|error| error.to_string())
 }
 
 #[test]

@@ -10,9 +10,10 @@ use millstream_node::archive::{Archive, Until};
 use millstream_node::archiver::restore_archive;
 use millstream_node::config::Engine;
 use millstream_node::offline;
-use millstream_node::replica::{Restore, restore};
+use millstream_node::replica::{self, Restore};
 use millstream_node::world::World;
 use millstream_objects::{ObjectStore, S3Options};
+use millstream_streams::{ClusterHold, SetHold};
 
 use crate::resp::support::{Redis, request, with_resp};
 use crate::support::{Cluster, image, peer, run, unpack};
@@ -160,7 +161,13 @@ fn connect_without_user(cluster: &Cluster) -> Redis {
 fn boot(cluster: &mut Cluster, connect: fn(&Cluster) -> Redis) -> Redis {
     cluster.boot(1).expect("the node starts");
     cluster.leader();
-    connect(cluster)
+    let client = connect(cluster);
+    // A restore holds the cluster, because its data has deadlines.
+    if cluster.status(1).hold.is_some() {
+        let command = SetHold { expected: Some(ClusterHold::Restored), hold: None }.into();
+        run(cluster.server(1).replica().writes().propose(None, command)).expect("released");
+    }
+    client
 }
 
 /// A new leader reports the start of its term as the time at which it has seen a consumer.
@@ -346,8 +353,7 @@ fn use_data_of_0_6(cluster: &mut Cluster, recorded: &Recorded) {
 }
 
 fn use_data_of_0_7(cluster: &mut Cluster, recorded: &Recorded) {
-    // A finalization concerns the files of one cluster.
-    cluster.server(1).replica().with_state(|state| assert_eq!(state.finalization().is_some(), !state.is_restored()));
+    assert!(cluster.server(1).replica().with_state(|state| state.finalization().is_some()));
     // The names of two teams, and the hashes of the scripts that they have loaded.
     let teams =
         [("before", "7274cf97786d69e0a161c0e51c63e5a7dc68c3c9"), ("after", "7567f90350d082e11420ad13079f32d4ec7e0698")];
@@ -417,9 +423,15 @@ fn restore_into(cluster: &Cluster) -> Restore {
     }
 }
 
+/// Restores a backup file to a node that has not started yet.
+fn restore(file: &Path, cluster: &Cluster) {
+    let offloaded = replica::Offloaded::Restored(&cluster.configs[&1].archive);
+    run(replica::restore(&World::real(), file, &restore_into(cluster), offloaded)).expect("restored");
+}
+
 fn check_backup(release: &Release) {
     let cluster = Cluster::prepare(1, with_resp);
-    run(restore(&World::real(), &release.fixture("redb.backup"), &restore_into(&cluster))).expect("restored");
+    restore(&release.fixture("redb.backup"), &cluster);
     check_content(release, cluster, "redb.txt");
 }
 
@@ -480,7 +492,7 @@ fn check_old_entries(cluster: &Cluster, last: u64) {
 fn check_backup_with_segments(release: &Release) {
     let fixture = Offloaded::unpack(release);
     let cluster = fixture.prepare_reader();
-    run(restore(&World::real(), &fixture.directory.path().join("backup"), &restore_into(&cluster))).expect("restored");
+    restore(&fixture.directory.path().join("backup"), &cluster);
     check_old_entries(&check_content(release, cluster, "offloaded.txt"), Offloaded::ENTRIES);
 }
 
@@ -650,7 +662,7 @@ fn a_backup_of_0_6_is_restored() {
 #[test]
 fn a_restored_cluster_is_no_new_one_and_keeps_its_way_back() {
     let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
-    run(restore(&World::real(), &VERSION_0_6.fixture("redb.backup"), &restore_into(&cluster))).expect("restored");
+    restore(&VERSION_0_6.fixture("redb.backup"), &cluster);
     cluster.boot(1).expect("it starts");
     let replica = cluster.server(1).replica();
     // An automatic finish would come before the registration.
@@ -702,4 +714,15 @@ fn an_archive_of_0_7_with_segments_is_restored() {
 #[test]
 fn a_node_of_0_7_continues_its_archive() {
     check_continued_archive(&VERSION_0_7);
+}
+
+/// `millstream-node backup` has written the file, for a node whose stream `old` has 401 entries and three segments.
+#[test]
+fn a_backup_of_0_8_is_restored_with_its_segments() {
+    let mut cluster = Cluster::prepare(1, with_resp);
+    restore(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/with-segments.backup"), &cluster);
+    cluster.boot(1).expect("it starts");
+    cluster.leader();
+    let entries: Vec<_> = (1..=401).map(|n| format!(r#"["{n}-0" ["n" "{n}"]]"#)).collect();
+    assert_eq!(run(Redis::connect(&cluster, 1).ask("XRANGE old - +")), format!("[{}]", entries.join(" ")));
 }

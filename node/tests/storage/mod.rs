@@ -1,6 +1,6 @@
 //! The data of a whole node: backups, damage, full and slow disks.
 
-mod backup;
+pub(crate) mod backup;
 mod corruption;
 mod disk_full;
 mod earlier_clusters;

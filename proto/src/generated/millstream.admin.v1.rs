@@ -393,7 +393,11 @@ pub struct GetBugReportResponse {
 }
 /// Request of ClusterService.Backup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRequest {}
+pub struct BackupRequest {
+    /// Leaves out the offloaded entries, so a restore also needs the archive. A node of 0.7.0 always does that.
+    #[prost(bool, tag = "1")]
+    pub without_offloaded: bool,
+}
 /// A message of a backup: any number of `preparing`, then one `header`, the chunks in order, and one `end`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupResponse {
@@ -432,7 +436,7 @@ pub struct BackupHeader {
     /// The length of the backup in bytes.
     #[prost(uint64, tag = "3")]
     pub length: u64,
-    /// Streams have offloaded entries. The backup does not contain them, so a restore also needs the archive.
+    /// The backup lacks offloaded entries, so a restore also needs the archive.
     #[prost(bool, tag = "4")]
     pub needs_segments: bool,
 }
@@ -442,7 +446,7 @@ pub struct BackupChunk {
     /// The position of this part in the backup, in bytes.
     #[prost(uint64, tag = "1")]
     pub offset: u64,
-    /// The bytes, at most 512 KiB.
+    /// The bytes, at most 512 KiB. Empty while the node waits for the object store.
     #[prost(bytes = "bytes", tag = "2")]
     pub data: ::prost::bytes::Bytes,
     /// CRC-32C of `data`.

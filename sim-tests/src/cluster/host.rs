@@ -12,7 +12,7 @@ use millstream_node::config::{
     ArchiveOptions, CheckOptions, CheckpointOptions, Config, Engine, Limits, LogOptions, RaftTimes, RespOptions,
     Security,
 };
-use millstream_node::replica::{self, Restore, StateAccess, StateProbe};
+use millstream_node::replica::{self, Offloaded, Restore, StateAccess, StateProbe};
 use millstream_node::server::Server;
 use millstream_node::storage::SnapshotFile;
 use millstream_node::world::{
@@ -164,7 +164,7 @@ pub(super) fn separate_machine(time: Time) -> io::Result<(World, Runtime)> {
     Ok((world, runtime.enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(b"restore")).build()?))
 }
 
-/// Restores a backup on a separate machine. Returns its log index, and its rows of the state.
+/// Restores a backup on a separate machine, which has no archive. Returns its log index, and its rows of the state.
 pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, Bytes)>), String> {
     let words = |error: io::Error| error.to_string();
     let (world, runtime) = separate_machine(time).map_err(words)?;
@@ -175,7 +175,7 @@ pub(super) fn restore(backup: &[u8], time: Time) -> Result<(u64, Vec<(RowKey, By
     let (data_dir, engine) = (data_dir(), Engine::Memory);
     let asked =
         Restore { data_dir, node_id: 1, peer_advertise, engine, segment_bytes, with_users: true, is_held: false };
-    let restored = runtime.block_on(replica::restore(&world, &file, &asked));
+    let restored = runtime.block_on(replica::restore(&world, &file, &asked, Offloaded::Restored(&Default::default())));
     let log_index = restored.map_err(|error| error.to_string())?.log_index;
     let rows: Vec<_> = SnapshotFile::open(&world, &file).and_then(Iterator::collect).map_err(words)?;
     let of_state = |(key, value): (Vec<u8>, _)| Some((RowKey::from_bytes(key.strip_prefix(&[STATE_ROW])?), value));

@@ -8,6 +8,7 @@
 mod archive;
 mod clients;
 mod clocks;
+mod copies;
 mod disks;
 mod elections;
 mod failover;
@@ -84,6 +85,8 @@ pub const SCENARIOS: &[Scenario] = &[
     archive::WINDOW_MOVES,
     archive::LONG_OUTAGE,
     archive::SEGMENTS,
+    copies::BACKUP_WITH_SEGMENTS,
+    copies::AFTER_AN_ERASURE,
     mistakes::CLONED_CLUSTER,
     mistakes::DIFFERING_WINDOWS,
     mistakes::EMPTY_STORE,

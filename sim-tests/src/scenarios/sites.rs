@@ -163,8 +163,7 @@ pub(super) fn lose_first_site(sites: &mut TwoSites) -> Result<(), Failure> {
 /// Starts the first site with empty nodes that restore the end of the archive.
 pub(super) fn start_restore(sites: &mut TwoSites) -> Result<(), Failure> {
     sites.cluster.start_site(&sites.first, |options| {
-        options.restore =
-            options.store.clone().map(|store| RestoreOptions { store, point: RestorePoint::Latest, is_held: false });
+        options.restore = options.store.clone().map(|store| RestoreOptions { store, point: RestorePoint::Latest });
     })
 }
 

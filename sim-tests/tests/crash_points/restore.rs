@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node::config::{Config, Engine};
-use millstream_node::replica::{Replica, ReplicaParts, Restore, restore};
+use millstream_node::replica::{Offloaded, Replica, ReplicaParts, Restore, restore};
 use millstream_node::storage::{DataDir, Restoring, SnapshotFile, SnapshotWriter, StateDir, Wal};
 use millstream_node::watch::Watch;
 use millstream_node::world::OpenMode;
@@ -44,8 +44,11 @@ fn backup() -> Vec<u8> {
         while replica.with_state(|state| state.node(1).is_none()) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let backup = replica.storage().backup().await.expect("a leader makes one");
-        let taken = backup.read(0, backup.length() as usize).await.expect("reads");
+        let mut backup = replica.storage().backup(true).await.expect("a leader makes one");
+        let mut taken = Vec::new();
+        while let Some(bytes) = backup.next().await.expect("reads") {
+            taken.extend_from_slice(&bytes);
+        }
         drop(backup);
         replica.shutdown().await.expect("stops");
         wal.close().await;
@@ -88,7 +91,9 @@ fn try_restore(machine: &Machine) -> Result<(), String> {
         with_users: true,
         is_held: false,
     };
-    run(restore(&machine.world(), BACKUP.as_ref(), &restore_to)).map(drop).map_err(|error| error.to_string())
+    run(restore(&machine.world(), BACKUP.as_ref(), &restore_to, Offloaded::LeftOut))
+        .map(drop)
+        .map_err(|error| error.to_string())
 }
 
 /// The expected content after a restore.

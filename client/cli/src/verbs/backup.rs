@@ -23,13 +23,16 @@ pub(crate) struct Backup {
     /// Replace an existing file, unless it is the backup of an unrelated cluster
     #[arg(long)]
     force: bool,
+    /// Leave out the offloaded entries. A restore then needs the archive too
+    #[arg(long)]
+    without_offloaded: bool,
 }
 
 impl Backup {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { file, force } = self;
+        let Self { file, force, without_offloaded } = self;
         if file == Path::new("-") {
-            return to_stdout(client).await;
+            return to_stdout(client, without_offloaded).await;
         }
         if !force && file.exists() {
             return Err(already_exists(&file));
@@ -38,7 +41,7 @@ impl Backup {
         name.push(".partial");
         let partial = file.with_file_name(name);
 
-        let mut backup = client.backup().await?;
+        let mut backup = begin(client, without_offloaded).await?;
         super::backup_owner::check_replaceable(&file, &backup.cluster_id)?;
         let mut target = create_for_owner(&partial)?;
         let bar = progress_bar(backup.length);
@@ -69,6 +72,19 @@ impl Backup {
     }
 }
 
+async fn begin(client: &Client, without_offloaded: bool) -> Result<millstream_client::Backup, CliError> {
+    if without_offloaded {
+        return Ok(client.backup_without_offloaded().await?);
+    }
+    let backup = client.backup().await?;
+    if backup.needs_segments {
+        let problem = "this node is too old to copy the offloaded entries: upgrade it, or pass --without-offloaded for a backup \
+                       that lacks them";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
+    Ok(backup)
+}
+
 /// Creates a file that only its owner can read: a backup has all data and the hashes of the passwords.
 fn create_for_owner(path: &Path) -> io::Result<File> {
     // The file of an earlier attempt may have another mode, or be open in another process.
@@ -79,7 +95,7 @@ fn create_for_owner(path: &Path) -> io::Result<File> {
 }
 
 /// Prints the summary to stderr, since stdout receives the backup.
-async fn to_stdout(client: &Client) -> Result<(), CliError> {
+async fn to_stdout(client: &Client, without_offloaded: bool) -> Result<(), CliError> {
     let mut stdout = io::stdout();
     if stdout.is_terminal() {
         return Err(CliError::Usage("cannot write a backup to a terminal: redirect stdout".to_owned()));
@@ -88,7 +104,7 @@ async fn to_stdout(client: &Client) -> Result<(), CliError> {
         ErrorKind::BrokenPipe => CliError::BackupNotRead,
         _ => error.into(),
     };
-    let mut backup = client.backup().await?;
+    let mut backup = begin(client, without_offloaded).await?;
     while let Some(bytes) = backup.next().await? {
         stdout.write_all(&bytes).map_err(unread)?;
     }

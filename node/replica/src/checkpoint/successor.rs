@@ -174,6 +174,17 @@ impl Successor {
     }
 }
 
+/// Copies a store that does not change meanwhile to an empty one. Returns false if it has too much garbage for that. Blocks.
+pub fn copy_without_deleted(source: Arc<dyn StateStore>, target: Arc<dyn StateStore>) -> Result<bool, StoreError> {
+    let Some(mut successor) = Successor::new(source, target)? else { return Ok(false) };
+    loop {
+        match successor.step(STEP_BYTES)? {
+            Progress::Behind | Progress::Incomplete => {}
+            progress => return Ok(progress == Progress::Complete),
+        }
+    }
+}
+
 fn count_garbage_rows(store: &dyn StateStore) -> usize {
     garbage_rows(store).take(GARBAGE_ROWS_MAX + 1).count()
 }

@@ -1,17 +1,17 @@
 //! Backups: copies the newest checkpoint to a file, and creates the first node of a new cluster from such a file.
 //!
-//! A backup has the format of a snapshot. A restore replaces the cluster id and the membership, and drops the records
+//! A backup is a snapshot with the [offloaded entries](super::segment_rows). A restore replaces the cluster id and the membership, and drops the records
 //! of the old cluster's nodes and its sessions. The log continues at [a greater index](super::restored_index) than the old
 //! cluster has reached, so the new cluster repeats no number that clients of the old one may hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millstream_node_archive::ArchiveError;
-use millstream_node_config::Engine;
+use millstream_node_archive::{Archive, ArchiveError, LocatedSegments};
+use millstream_node_config::{ArchiveOptions, Engine};
 use millstream_node_network::SnapshotBytes;
 use millstream_node_storage::{
     Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StateStore, StoreError, Wal, WalError, WalOptions,
@@ -21,46 +21,60 @@ use millstream_node_world::World;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::rows::NewCluster;
 use millstream_streams::{ClusterHold, Overdue, SegmentId};
+use millstream_text::size;
 use openraft::storage::RaftLogStorage;
 use tokio::sync::OwnedMutexGuard;
 
 use super::install::{fill, restore_state, why_not_restored};
 use super::restored_index::restored_index;
+use super::segment_rows::{Contents, SegmentRows, store_segments, upload_segments};
 use super::send;
 use crate::checkpoint::rows;
 use crate::handle::Storage;
 use crate::locations::Locations;
 use crate::outcome::{Freshness, Unavailable};
 
+/// The bytes of the state that are read at once: 512 KiB.
+const READ_BYTES: u64 = 512 << 10;
+
 /// A backup, which can be read while this lives.
 pub struct Backup {
     pub cluster_id: Arc<str>,
     /// The backup contains the effects of exactly the commands up to this log index.
     pub log_index: u64,
-    /// It may name segments, whose entries it does not contain.
+    /// In bytes.
+    pub length: u64,
+    /// It names segments whose entries it does not contain.
     pub needs_segments: bool,
     world: World,
-    bytes: Arc<dyn SnapshotBytes>,
+    /// The copy of the state. It keeps the log from being purged, so it is dropped before the segments are read.
+    snapshot: Option<Arc<dyn SnapshotBytes>>,
+    /// The position of the next read in that copy.
+    offset: u64,
+    segments: Option<SegmentRows>,
     /// Excludes other backups.
     _alone: OwnedMutexGuard<()>,
 }
 
 impl Backup {
-    /// In bytes.
-    pub fn length(&self) -> u64 {
-        self.bytes.len()
-    }
-
-    /// Reads `length` bytes from `offset` on.
-    pub async fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
-        let bytes = self.bytes.clone();
-        self.world
-            .blocking(move || {
-                let mut data = vec![0; length];
-                bytes.read_at(offset, &mut data)?;
-                Ok(data.into())
-            })
-            .await
+    /// The next bytes; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        let end = self.segments.as_ref().map_or(self.length, |segments| segments.offset);
+        self.snapshot.take_if(|_| end <= self.offset);
+        match (self.snapshot.clone(), &mut self.segments) {
+            (Some(snapshot), _) => {
+                let (offset, length) = (self.offset, READ_BYTES.min(end - self.offset));
+                self.offset += length;
+                let read = move || {
+                    let mut data = vec![0; length as usize];
+                    snapshot.read_at(offset, &mut data)?;
+                    Ok(Some(data.into()))
+                };
+                self.world.blocking(read).await.map_err(BackupError::Io)
+            }
+            (None, Some(segments)) => segments.next().await.map_err(BackupError::Offloaded),
+            (None, None) => Ok(None),
+        }
     }
 }
 
@@ -71,29 +85,39 @@ pub enum BackupError {
     Unavailable(Unavailable),
     /// The copy cannot be made on this node.
     Io(io::Error),
+    /// The offloaded entries cannot be read.
+    Offloaded(ArchiveError),
 }
 
 impl Storage<'_> {
     /// Makes a backup that covers everything acknowledged before the call. Fails as overloaded while another backup
     /// lives.
-    pub async fn backup(self) -> Result<Backup, BackupError> {
+    pub async fn backup(self, with_offloaded: bool) -> Result<Backup, BackupError> {
         let alone = self.replica.inner.shared.outgoing.begin_backup();
         let alone = alone.ok_or(BackupError::Unavailable(Unavailable::Overloaded { limit: 1 }))?;
         self.replica.reads().barrier(Freshness::Linearizable).await.map_err(BackupError::Unavailable)?;
         let shared = &self.replica.inner.shared;
-        // Also before the copy, because the last segment can get or lose its record meanwhile.
-        let has_segments = || self.replica.with_state(|state| state.segments().next().is_some());
-        let had_segments = has_segments();
         let copy = shared.outgoing.copy_applied(shared).await.map_err(BackupError::Io)?;
         let cluster_id = shared.identities().cluster_id.clone();
-        let log_index = copy.index();
-        let bytes = Arc::from(copy.bytes());
+        let snapshot: Arc<dyn SnapshotBytes> = Arc::from(copy.bytes());
+        let (world, file, path) = (shared.world.clone(), copy.file.clone(), copy.spool.path.clone());
+        let contents = world.blocking(move || Contents::of_snapshot(file, &path)).await.map_err(BackupError::Io)?;
+        let has_offloaded = !contents.lacking.is_empty();
+        let mut segments = None;
+        if has_offloaded && with_offloaded {
+            let found =
+                SegmentRows::new(&world, copy.file.clone(), contents, &shared.config.archive, Some(&cluster_id));
+            segments = Some(found.await.map_err(BackupError::Offloaded)?);
+        }
         Ok(Backup {
             cluster_id,
-            log_index,
-            needs_segments: had_segments || has_segments(),
-            world: shared.world.clone(),
-            bytes,
+            log_index: copy.index(),
+            length: segments.as_ref().map_or(snapshot.len(), |segments| segments.end),
+            needs_segments: has_offloaded && !with_offloaded,
+            world,
+            snapshot: Some(snapshot),
+            offset: 0,
+            segments,
             _alone: alone,
         })
     }
@@ -113,7 +137,7 @@ pub struct Restore {
     pub segment_bytes: u64,
     /// Whether the new cluster gets the users of the old one.
     pub with_users: bool,
-    /// The node accepts no writes, and its clock stands still, until it is released.
+    /// Holds the cluster even if its data does not require that.
     pub is_held: bool,
 }
 
@@ -144,10 +168,12 @@ pub struct Restored {
     pub unix_ms: u64,
     /// The number of streams and other keys.
     pub keys: u64,
-    /// The segments with old entries, which are still in the archive of the old cluster.
+    /// The number of segments with old entries that the node expects in an archive.
     pub segments: u64,
-    /// Their ids.
-    pub segment_ids: Vec<SegmentId>,
+    /// Those of them that the backup does not contain.
+    pub segments_not_contained: BTreeSet<SegmentId>,
+    /// The node accepts no writes, and its clock stands still, until it is released.
+    pub is_held: bool,
     /// What the node deletes or appends as soon as its clock runs.
     pub overdue: Overdue,
     /// For an archive: how often the digest was found equal to that of the old cluster.
@@ -167,6 +193,20 @@ pub enum RestoreError {
     Backup { path: PathBuf, problem: String },
     #[error(transparent)]
     Archive(#[from] ArchiveError),
+    /// The offloaded entries are neither in the backup nor in an archive that was named.
+    #[error(
+        "the backup does not contain the offloaded entries of {segments} segments, and {problem}; name the archive that has them with \
+         --archive or --segments-from, or pass --without-offloaded to restore all other data"
+    )]
+    LacksSegments { segments: usize, problem: String },
+    /// The offloaded entries in the backup do not fit on the disk.
+    #[error(
+        "the offloaded entries of the backup need about {} on this disk, which has {} free; pass --archive with the location of the \
+         new cluster's archive, and they go there",
+        size::format(*needed),
+        size::format(*free)
+    )]
+    NoRoomForSegments { needed: u64, free: u64 },
     /// The data directory is not empty.
     #[error(
         "{} is not empty, and may have newer data than the backup, so nothing was changed: keep that data, and to \
@@ -193,9 +233,23 @@ pub enum RestoreError {
     Io { path: PathBuf, source: io::Error },
 }
 
+/// What a restore does with the offloaded entries of a backup.
+#[derive(Clone, Copy)]
+pub enum Offloaded<'a> {
+    /// They go to the archive in these options, or without one to the disk. The locations must have those that the backup lacks.
+    Restored(&'a ArchiveOptions),
+    /// The node can read them only if it is started with an archive that has them.
+    LeftOut,
+}
+
 /// Creates the data directory of the first node of a new cluster from a backup. It is built elsewhere and renamed at
 /// the end, so a crash never leaves an incomplete node.
-pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Restored, RestoreError> {
+pub async fn restore(
+    world: &World,
+    file: &Path,
+    restore: &Restore,
+    offloaded: Offloaded<'_>,
+) -> Result<Restored, RestoreError> {
     let backup = |problem: io::Error| RestoreError::Backup { path: file.to_owned(), problem: problem.to_string() };
     let target = &restore.data_dir;
     let not_empty = || RestoreError::NotEmpty { path: target.clone() };
@@ -203,23 +257,62 @@ pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Re
         return Err(not_empty());
     }
     // Reads the whole file first, so that nothing is created from a damaged backup.
-    let covered = verify(world, file).map_err(backup)?;
+    let contents = Contents::read(world, file).map_err(backup)?;
     let (Some(backup_log_id), last_membership) =
-        rows::decode_coverage(&covered).map_err(io::Error::other).map_err(backup)?
+        rows::decode_coverage(&contents.coverage).map_err(io::Error::other).map_err(backup)?
     else {
         return Err(backup(io::Error::other("its cluster has no log entry")));
     };
 
+    let options = match offloaded {
+        Offloaded::Restored(options) if contents.has_records => Some(options),
+        _ => None,
+    };
+    if let Some(options) = options {
+        check_segments(world, target, &contents, options).await?;
+    }
+
     let restoring = Restoring::begin(world, target)?.ok_or_else(not_empty)?;
     let restored = {
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
-        let (_state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
+        let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
         let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
         SnapshotFile::open(world, file).and_then(|rows| fill(&*store, &meta, rows)).map_err(StoreError::Io)?;
+        if options.is_some_and(|options| options.store.is_none()) {
+            store_segments(world, file, &*store, &meta)?;
+        }
+        // A backup has no deleted data.
+        state_dir.set_final_index(backup_log_id.index)?;
         begin_cluster(world, &data_dir, &*store, restore, None, backup_log_id.index).await?
     };
+    if let Some(store) = options.and_then(|options| options.store.clone()) {
+        upload_segments(world, file, &Archive::new(store, &restored.cluster_id)).await?;
+    }
     restoring.finish()?;
-    Ok(restored)
+    Ok(Restored { segments_not_contained: contents.lacking, ..restored })
+}
+
+/// Fails unless the new cluster will have all offloaded entries.
+async fn check_segments(
+    world: &World,
+    target: &Path,
+    contents: &Contents,
+    options: &ArchiveOptions,
+) -> Result<(), RestoreError> {
+    let lacks = |problem| RestoreError::LacksSegments { segments: contents.lacking.len(), problem };
+    let locations = options.locations();
+    if locations.is_empty() && !contents.lacking.is_empty() {
+        return Err(lacks("no archive is named".to_owned()));
+    }
+    LocatedSegments::find(&locations, None, contents.lacking.clone())
+        .await
+        .map_err(|error| lacks(error.to_string()))?;
+    // The store needs room for its index, and for rewriting its files. The directory may not exist yet.
+    let needed = contents.segment_bytes.saturating_add(contents.segment_bytes / 2);
+    match target.ancestors().chain([Path::new(".")]).find_map(|path| world.fs.free_bytes(path).ok()) {
+        Some(free) if options.store.is_none() && free < needed => Err(RestoreError::NoRoomForSegments { needed, free }),
+        _ => Ok(()),
+    }
 }
 
 /// A cluster that begins with the state of another one.
@@ -270,6 +363,9 @@ impl Founding {
 
 /// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster. It has only this
 /// node, or these `members`, for which it then waits.
+///
+/// The cluster is held if time alone changes its data. It does not matter whether anything is due yet: the node may start days later,
+/// and a job that is due in a minute may have been cancelled after the restored point.
 pub async fn begin_cluster(
     world: &World,
     data_dir: &DataDir,
@@ -285,7 +381,9 @@ pub async fn begin_cluster(
         Some(members) => (members.clone(), Some(ClusterHold::Forming)),
         None => ([(restore.node_id, restore.peer_advertise.clone())].into(), None),
     };
-    let hold = if restore.is_held { Some(ClusterHold::Restored) } else { hold };
+    let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
+    let is_held = restore.is_held || state.changes_with_time();
+    let hold = if is_held { Some(ClusterHold::Restored) } else { hold };
     let founding = Founding {
         cluster_id: crate::inspect::successor_id(store, world.random.next_u64())?,
         with_users: restore.with_users,
@@ -294,7 +392,6 @@ pub async fn begin_cluster(
     };
     founding.convert(world, data_dir, store, restore.segment_bytes, covered).await?;
     let Founding { cluster_id, restored_at, .. } = founding;
-    let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
     Locations::default().store(world, data_dir).map_err(StoreError::Io)?;
     Ok(Restored {
         cluster_id,
@@ -303,23 +400,12 @@ pub async fn begin_cluster(
         restored_at,
         keys: (0..DATABASES).map(|db| state.key_count(db) as u64).sum(),
         segments: state.segments().count() as u64,
-        segment_ids: state.segments().map(|segment| segment.id).collect(),
+        segments_not_contained: BTreeSet::new(),
+        is_held,
         overdue: state.overdue(world.clock.wall_ms()),
         digests_compared: 0,
         damaged_bases: Vec::new(),
     })
-}
-
-/// Reads the whole backup, and returns its coverage row.
-fn verify(world: &World, path: &Path) -> io::Result<Bytes> {
-    let mut coverage = None;
-    for row in SnapshotFile::open(world, path)? {
-        let (key, value) = row?;
-        if key == rows::COVERAGE {
-            coverage = Some(value);
-        }
-    }
-    coverage.ok_or_else(|| io::Error::other("it has no coverage row"))
 }
 
 /// Creates a log that is purged up to `last_log_id`. It has a vote of that term, so that the next leader's term is

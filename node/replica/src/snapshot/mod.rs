@@ -10,4 +10,5 @@ pub(crate) mod receive;
 pub(crate) mod replay;
 pub(super) mod restored_index;
 pub(crate) mod room;
+pub(crate) mod segment_rows;
 pub(crate) mod send;

@@ -22,7 +22,7 @@ use crate::checkpoint::write;
 use crate::integrity::inspect;
 
 /// Bytes of changed state after which a checkpoint is written, which bounds the memory: 8 MiB.
-const DIRTY_BYTES_MAX: u64 = 8 << 20;
+pub(super) const DIRTY_BYTES_MAX: u64 = 8 << 20;
 
 /// What a backup of a stopped node contains.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,9 @@ pub struct Replayed {
     pub term: u64,
     /// The number of commands at the end of the log that the node did not know to be committed.
     pub unconfirmed: u64,
-    /// The number of segments, whose entries it does not contain.
+    /// `None` if the first leader has not recorded it yet.
+    pub cluster_id: Option<String>,
+    /// The number of segments whose entries it does not contain.
     pub segments: u64,
     /// The time of the last command, in milliseconds since the Unix epoch.
     pub clock_ms: u64,
@@ -108,14 +110,15 @@ pub async fn replay_to_file(
         log_index,
         term,
         unconfirmed,
-        segments: state.segments().count() as u64,
+        cluster_id: state.cluster_id().map(str::to_owned),
+        segments: state.segments().filter(|segment| state.is_offloaded(*segment)).count() as u64,
         clock_ms: state.unix_ms(),
         length,
     }))
 }
 
 /// Stores the changes of the state, and frees their memory.
-fn checkpoint(state: &mut State, store: &dyn StateStore, covered: &SnapshotMeta) -> Result<(), StoreError> {
+pub(super) fn checkpoint(state: &mut State, store: &dyn StateStore, covered: &SnapshotMeta) -> Result<(), StoreError> {
     let FrozenRows { rows, bodies } = state.freeze().into_rows();
     store.commit(write::batch(rows, covered, usize::MAX, false))?;
     drop(state.thaw(&bodies));

@@ -95,8 +95,8 @@ pub(crate) struct CheckpointCopy {
     pub(crate) meta: SnapshotMeta,
     /// Identifies these bytes: an interrupted transfer continues only with the same bytes.
     id: u64,
-    _spool: Spool,
-    file: Arc<dyn File>,
+    pub(super) spool: Spool,
+    pub(super) file: Arc<dyn File>,
     len: u64,
     senders: AtomicUsize,
     /// When the last sender ended. Never held across an await.
@@ -293,7 +293,7 @@ impl Outgoing {
         let id = world.random.next_u64();
         let senders = AtomicUsize::new(0);
         let used = Mutex::new(Instant::now());
-        let copy = Arc::new(CheckpointCopy { meta, id, _spool: spool, file, len, senders, used });
+        let copy = Arc::new(CheckpointCopy { meta, id, spool, file, len, senders, used });
         let mut state = self.state();
         let before = state.newest.replace(copy.clone());
         state.older.extend(before.filter(|before| before.is_kept()));
@@ -511,7 +511,7 @@ mod tests {
         let announced = newest(&shared.data, &shared.outgoing).unwrap();
         let spooled = announced.snapshot.spool().await.map(drop);
         assert!(spooled.unwrap_err().to_string().contains("ask another node"));
-        assert!(node.replica.storage().backup().await.is_err());
+        assert!(node.replica.storage().backup(true).await.is_err());
         assert!(!shared.checkpoints.write().await.unwrap(), "no checkpoint is written either");
     }
 

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use super::read_group::scan::Scan;
 use crate::encoding::block::Block;
+use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::entries::segments::BlockRange;
 use crate::types::blob::Blob;
@@ -60,9 +61,7 @@ impl Offload {
                 let record = stream.entries.record_of(segment)?;
                 if record.loaded_ms.is_none() {
                     let blocks = blocks.iter().map(|bytes| Block::decode(bytes.into()).ok()).collect::<Option<_>>()?;
-                    stream.entries.load(segment.first, record, blocks, now_ms)?;
-                    // Trims have passed over its finished entries.
-                    stream.add_finished(segment.first, record.last);
+                    load(stream, segment, blocks, now_ms)?;
                 }
                 if !is_on {
                     stream.entries.forget_segment(segment.first);
@@ -78,6 +77,34 @@ impl Offload {
             }
         }
         stream.forget_unfinished();
+        Some(())
+    }
+}
+
+/// Returns `None`, and changes nothing, if these are not the blocks of the segment.
+fn load(stream: &mut Stream, segment: SegmentRef, blocks: Vec<Block>, now_ms: u64) -> Option<()> {
+    let record = stream.entries.record_of(segment)?;
+    stream.entries.load(segment.first, record, blocks, now_ms)?;
+    // Trims have passed over its finished entries.
+    stream.add_finished(segment.first, record.last);
+    Some(())
+}
+
+impl State {
+    /// Makes the entries of a segment ordinary local ones, and removes its record. `blocks` are ignored if the segment is loaded. This
+    /// bypasses the log, so it is only for the state with which a new cluster begins.
+    ///
+    /// Returns `None` if these are not the blocks of the segment.
+    pub fn make_local(&mut self, segment: SegmentRef, blocks: Vec<Block>) -> Option<()> {
+        let (now_ms, is_offloaded) = (self.clock_ms(), self.is_offloaded(segment));
+        let KeyInfo { key, last_change_index, .. } = self.keyspace.object(segment.stream)?.info.clone();
+        let mut stream = self.keyspace.stream_mut(&key)?;
+        if is_offloaded {
+            load(&mut stream, segment, blocks, now_ms)?;
+        }
+        stream.entries.forget_segment(segment.first);
+        stream.forget_unfinished();
+        stream.touch(last_change_index);
         Some(())
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::limits::{APPEND_RETRY_MS, DATABASES};
 use crate::state::State;
+use crate::stream::Stream;
 use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -11,7 +12,7 @@ use crate::types::names::StreamName;
 pub struct Overdue {
     /// The keys that have expired, or have expired fields.
     pub keys: u64,
-    /// The streams whose retention by age deletes entries, with an upper bound on their number.
+    /// The streams whose retention deletes entries, with an estimate of their number.
     pub trimmed: Vec<(StreamName, u64)>,
     /// The scheduled entries and the recurring schedules that are due.
     pub scheduled: u64,
@@ -49,6 +50,25 @@ impl State {
         lateness
     }
 
+    /// Returns true if the passing of time deletes data, or appends, retries or gives up a job: now or later.
+    pub fn changes_with_time(&self) -> bool {
+        let has_timer = self.timers().any(|(_, timer)| match timer {
+            // The timer of a stream also serves its idempotency keys, which are no data.
+            Timer::Key(key) => {
+                self.has_expired_data(key, u64::MAX)
+                    || self.keyspace.stream(key).is_some_and(|stream| stream.trim_deadline_ms().is_some())
+            }
+            Timer::Values | Timer::Schedule(_) | Timer::Retries { .. } | Timer::DeadLetters { .. } => true,
+            Timer::Sessions | Timer::KeyIndex(_) | Timer::Quotas => false,
+        });
+        // These have no timer: the first read makes dead letters of all entries that are late.
+        let has_deadlines = |stream: &Stream| {
+            0 < stream.entries.counters().length
+                && stream.groups.values().any(|group| group.policy().is_some_and(|policy| policy.has_expiry()))
+        };
+        has_timer || self.keyspace.objects_from(0).any(|object| has_deadlines(&object.stream))
+    }
+
     /// What is overdue at a time in milliseconds since the Unix epoch. It visits all keys.
     pub fn overdue(&self, unix_ms: u64) -> Overdue {
         let now_ms = self.time_offset().to_clock(unix_ms);
@@ -59,9 +79,8 @@ impl State {
         }
         for object in self.keyspace.objects_from(0) {
             let stream = &object.stream;
-            let oldest_ms = stream.config().retention.max_age_ms.map_or(0, |age_ms| unix_ms.saturating_sub(age_ms));
-            let entries = stream.entries.estimate_before(EntryId::new(oldest_ms, 0), u64::MAX);
-            if 0 < entries {
+            let entries = stream.estimate_beyond(&stream.config().retention, unix_ms);
+            if 0 < entries && stream.trim_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
                 overdue.trimmed.push((object.info.key.clone(), entries));
             }
             let scheduled = stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN));

@@ -15,11 +15,14 @@ use crate::encoding::block::{Block, BlockKey, BodyKey};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{RowKey, RowKind};
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::GroupKey;
+use crate::types::segment::SegmentId;
 
 /// The first byte of the key of the row with the clock, the digest and the cluster id.
 pub const META_PREFIX: u8 = MetaKey::NUMBER;
 pub const BLOCK_INDEX_PREFIX: u8 = BlockIndexKey::NUMBER;
+pub const SEGMENT_PREFIX: u8 = SegmentKey::NUMBER;
 pub const SESSION_PREFIX: u8 = SessionKey::NUMBER;
 pub const REPLIES_PREFIX: u8 = RepliesKey::NUMBER;
 /// Greater than all other kinds.
@@ -52,6 +55,15 @@ pub fn body_of(key: &RowKey, value: &[u8]) -> Result<Option<NamedBody>, DecodeEr
     let Some(BlockIndexKey { stream, first }) = BlockIndexKey::decode(key) else { return Ok(None) };
     let row = BlockIndexKey::decode_value(value)?;
     Ok(row.body_of(stream, first).map(|(key, entries)| NamedBody { key, entries, deleted: row.deleted() }))
+}
+
+/// The segment that a row names, if that segment has the only copy of its entries.
+pub fn offloaded_segment(key: &RowKey, value: &[u8]) -> Result<Option<SegmentId>, DecodeError> {
+    if key.kind() != SegmentKey::NUMBER {
+        return Ok(None);
+    }
+    let record = SegmentKey::decode_value(value)?;
+    Ok(record.loaded_ms.is_none().then_some(record.id))
 }
 
 /// Converts the rows of a backup to those of a new cluster.
@@ -104,8 +116,6 @@ impl NewCluster {
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
             feature_level: meta.level_after_restore(hold.is_some()),
             hold: hold.map(Box::new),
-            // It concerns the files of the earlier cluster.
-            finalization: None,
             ..meta
         };
         [

@@ -80,7 +80,8 @@ impl Stream {
         of_keys.into_iter().chain(self.trim_deadline_ms()).min()
     }
 
-    fn trim_deadline_ms(&self) -> Option<u64> {
+    /// The same for its entries alone.
+    pub(crate) fn trim_deadline_ms(&self) -> Option<u64> {
         let &Counters { length, bytes, first_id, .. } = self.entries.counters();
         let retention = &self.config.retention;
         let is_acked = self.references_of_retention() == References::Acked;

@@ -359,8 +359,10 @@ class GetBugReportResponse(_message.Message):
     def __init__(self, sections: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("without_offloaded",)
+    WITHOUT_OFFLOADED_FIELD_NUMBER: _ClassVar[int]
+    without_offloaded: bool
+    def __init__(self, without_offloaded: bool = ...) -> None: ...
 
 class BackupResponse(_message.Message):
     __slots__ = ("preparing", "header", "chunk", "end")
