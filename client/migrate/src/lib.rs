@@ -14,6 +14,7 @@ mod mark;
 mod migration;
 mod net;
 mod options;
+mod origin;
 mod pass;
 mod report;
 mod retry;

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::net::commands::{Commands, command, words};
 use crate::net::connection::Connection;
 use crate::net::link::Link;
+use crate::origin;
 use crate::report::{Finding, Subject};
 use crate::retry::retry;
 use crate::visit::{Step, visit};
@@ -33,7 +34,7 @@ pub(crate) async fn run(context: &Context<'_>, database: &Database, step: Step) 
     .await
 }
 
-/// Removes the marks of the selected keys, and the lock.
+/// Removes the marks of the selected keys, the note of their origin, and the lock.
 pub(crate) async fn remove_record(context: &Context<'_>, database: &Database) -> Result<()> {
     retry(context.timeout, async |_| {
         let mut scan = Scan::fields(&database.target, &database.record);
@@ -44,6 +45,7 @@ pub(crate) async fn remove_record(context: &Context<'_>, database: &Database) ->
                 database.writer.write(commands).await?;
             }
         }
+        origin::remove(database).await?;
         database.writer.unlock().await
     })
     .await
@@ -64,8 +66,13 @@ impl Pass<'_, '_> {
         let slots = database.source.slots();
         // Fails here instead of at each key, if the user has no permission for the record.
         database.target.number::<u64>(command!["HLEN", database.record]).await?;
-        if step == Step::Copy {
-            database.writer.settle().await?;
+        match step {
+            Step::DryRun | Step::Check => origin::check(database).await?,
+            Step::Copy => {
+                database.writer.settle().await?;
+                origin::note(database).await?;
+            }
+            Step::Compare => {}
         }
         database.source_is_empty.set(false);
         let has_keys = self.scan_source().await?;

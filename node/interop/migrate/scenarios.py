@@ -453,8 +453,16 @@ def keeps_the_copies_when_the_source_restarts_empty(servers: Servers) -> None:
     source.process.wait()
     servers.start(source.process.args)
     assert "has restarted" in migration.end(1, None).stderr
-    assert Migration(servers, source.url, node.url, *FOLLOW).end(1, None).keys("deletion_refused") == {"s", "k"}
-    assert node.client()("EXISTS", "s", "k") == 2
+    # The application continues, so the source is not empty.
+    source.client()("SET", "k", 0)
+    target = node.client()
+    for options in (FOLLOW, ["--dry-run"], [], ["--replace", "--delete-others", "--allow-empty-source"]):
+        refusal = Migration(servers, source.url, node.url, *options).end(1, None).stderr
+        assert "has restarted" in refusal and (target("XLEN", "s"), target("GET", "k")) == (1, b"1"), refusal
+    assert Migration(servers, source.url, node.url, "--compare").end(1, "different").keys("different") == {"s", "k"}
+    assert target(*refusal.split("`")[1].split()) == 1
+    Migration(servers, source.url, node.url).end()
+    assert (target("KEYS", "*"), target("GET", "k")) == ([b"k"], b"0")
 
 
 def copies_all_databases_of_a_valkey_cluster(servers: Servers) -> None:

@@ -32,6 +32,8 @@ def reads_a_cluster_behind_one_address(servers: Servers) -> None:
     primaries[2].process.wait()
     servers.start(primaries[2].process.args)
     assert "has restarted" in migration.end(1, None).stderr and node.client()("EXISTS", "a") == 1
+    repeated = Migration(servers, f"redis://{HOST}:{proxy.port}", node.url, *FOLLOW)
+    assert "has restarted" in repeated.end(1, None).stderr and node.client()("EXISTS", "a") == 1
 
 
 def reads_a_cluster_with_tls_that_announces_ip_addresses(servers: Servers) -> None:
@@ -74,6 +76,7 @@ def reads_a_replica_on_request(servers: Servers) -> None:
     primary.process.wait()
     servers.start(primary.process.args)
     assert "the primary of this replica has restarted" in migration.end(1, None).stderr
+    assert "has restarted" in Migration(servers, replica.url, node.url, "--from-replica").end(1, None).stderr
     assert (replica.client()("DBSIZE"), node.client()("EXISTS", "s", "k")) == (0, 2)
 
 

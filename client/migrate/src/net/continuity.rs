@@ -26,8 +26,7 @@ impl Continuity {
         let mut known = self.0.lock();
         if let Some(change) = known.get(name).and_then(|before| change(before, info)) {
             return Err(Error::Refused(format!(
-                "{name}: {change}, and may have lost data. Check it with --compare: the same command continues, and \
-                 deletes from the target what the source now lacks"
+                "{name}: {change}, and may have lost data, so the copies stay as they are. --compare lists the differences"
             )));
         }
         known.insert(name.to_owned(), info.clone());
@@ -35,7 +34,14 @@ impl Continuity {
     }
 }
 
-fn change(before: &Info, now: &Info) -> Option<&'static str> {
+/// The lines of INFO that [`change`] reads.
+pub(crate) fn identity(info: &Info) -> String {
+    let line = |name| format!("{name}:{}", info.get(name).unwrap_or_default());
+    ["role", "run_id", "master_replid"].map(line).join("\n")
+}
+
+/// Why a server may lack data that it had before, if it may.
+pub(crate) fn change(before: &Info, now: &Info) -> Option<&'static str> {
     if !before.is_replica() && !now.is_replica() {
         return (before.get("run_id") != now.get("run_id")).then_some("the server has restarted or was replaced");
     }

@@ -11,6 +11,10 @@ impl Info {
         Ok(Self(String::from_utf8_lossy(reply.element().bytes()?).into_owned()))
     }
 
+    pub(crate) fn from_text(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
