@@ -238,7 +238,7 @@ pub(crate) struct Arguments {
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_INSECURE")]
     insecure: bool,
     /// Storage engine of the state: sled, redb, or memory (rewrites one file at each checkpoint; for small data only)
-    /// [default: that of the data directory, or sled for a new one]
+    /// [default: that of the data directory, or for a new one sled on Linux with glibc, and redb elsewhere]
     #[arg(long, help_heading = STORAGE, env = "MILLSTREAM_ENGINE")]
     engine: Option<Engine>,
     /// Maximum size of an entry in bytes, field names and values together

@@ -78,15 +78,21 @@ pub struct Config {
 }
 
 /// The storage engine of the state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
-    /// sled 0.34, the default.
-    #[default]
+    /// sled 0.34.
     Sled,
     /// redb 4.
     Redb,
     /// Keeps everything in memory and rewrites one file at each checkpoint. For tests and simulation.
     Memory,
+}
+
+impl Default for Engine {
+    /// sled takes a failed read during its start for the end of its data. Only with glibc can the node prevent that loss.
+    fn default() -> Self {
+        if cfg!(all(target_os = "linux", target_env = "gnu")) { Self::Sled } else { Self::Redb }
+    }
 }
 
 impl Engine {

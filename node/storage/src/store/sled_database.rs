@@ -52,7 +52,7 @@ impl Database {
             static WARNING: std::sync::Once = std::sync::Once::new();
             WARNING.call_once(|| {
                 tracing::warn!(
-                    "on this system, sled can lose data if a read of the disk fails during a start; use --engine redb for data that matter"
+                    "on this system, sled can lose data if a read of the disk fails during a start; replace this node by a new one, which uses redb"
                 );
             });
             recover(&config)
