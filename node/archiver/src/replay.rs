@@ -15,6 +15,7 @@ use millstream_node_storage::{Batch, NextGeneration, Scratch, StateDir};
 use millstream_node_world::{World, spawn};
 use millstream_streams::undo::Replayed;
 use millstream_streams::{BlockError, Blocks, Command, Decoded, FrozenRows, Part, Parts, Proposal, SegmentRef, State};
+use millstream_text::size;
 use parking_lot::Mutex;
 
 /// Bytes of changed state after which the changes are stored: 32 MiB.
@@ -37,6 +38,9 @@ pub(crate) trait Observer: Send {
 /// Receives a segment that a check has found missing or damaged, with the description.
 type OnDamagedSegment = Arc<dyn Fn(SegmentRef, &str) + Send + Sync>;
 
+/// Returns the disk space that must stay free at present.
+type BytesToLeave = Arc<dyn Fn() -> u64 + Send + Sync>;
+
 /// Replays an archive in a state directory, which has room for one [`Replay`] at a time. Cheap to clone.
 #[derive(Clone)]
 pub struct Replayer {
@@ -46,8 +50,7 @@ pub struct Replayer {
     pub(crate) on_damaged_segment: OnDamagedSegment,
     directory: Arc<StateDir>,
     path: PathBuf,
-    /// The disk space that must stay free, in bytes.
-    reserve_bytes: u64,
+    bytes_to_leave: BytesToLeave,
     _scratch: Option<Arc<Scratch>>,
 }
 
@@ -93,7 +96,7 @@ impl Replayer {
             on_damaged_segment: Arc::new(|_, _| {}),
             directory,
             path,
-            reserve_bytes: 0,
+            bytes_to_leave: Arc::new(|| 0),
             _scratch: None,
         }
     }
@@ -117,8 +120,8 @@ impl Replayer {
     }
 
     /// Makes a replay fail before less than this much disk space is free.
-    pub(crate) fn leaving_free(self, reserve_bytes: u64) -> Self {
-        Self { reserve_bytes, ..self }
+    pub(crate) fn leaving_free(self, bytes_to_leave: BytesToLeave) -> Self {
+        Self { bytes_to_leave, ..self }
     }
 
     /// Downloads a base, and builds its state.
@@ -182,10 +185,17 @@ impl Replayer {
     }
 
     fn commit(&self, generation: &NextGeneration, batch: Batch) -> Result<(), ArchiveError> {
-        if self.world.fs.free_bytes(&self.path).is_ok_and(|free| free < self.reserve_bytes) {
-            let problem = "this node lacks the disk space for a temporary copy of the state; use `millstream-node restore \
-                           --hold` on another machine";
-            return Err(ArchiveError::local(problem));
+        let row_bytes: usize = batch.iter().map(|(key, row)| key.len() + row.as_ref().map_or(0, |row| row.len())).sum();
+        let needed = (self.bytes_to_leave)().saturating_add(row_bytes as u64);
+        if let Ok(free) = self.world.fs.free_bytes(&self.path)
+            && free < needed
+        {
+            return Err(ArchiveError::local(format!(
+                "this node lacks the disk space for a temporary copy of the state: it has {} left, and needs at least {}; use \
+                 `millstream-node restore` on another machine",
+                size::format(free),
+                size::format(needed)
+            )));
         }
         generation.store.commit(batch).map_err(ArchiveError::local)
     }

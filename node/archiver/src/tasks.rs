@@ -152,12 +152,12 @@ impl Archiver {
         (index <= self.progress.index()).then_some(index)
     }
 
-    /// Prepares replays in the spool directory, which leave twice the reserve of the disk free.
+    /// Prepares replays in the spool directory, which leave the node enough disk space to accept writes.
     pub async fn replayer(&self, archive: Archive, on_progress: OnProgress) -> Result<Replayer, ArchiveError> {
         let created = self.in_data_dir(|world, data_dir| {
             Ok(Replayer::temporary(world, archive, &data_dir.spool_path(), on_progress))
         });
-        let mut replayer = created.await??.leaving_free(self.config().log.reserve_bytes.saturating_mul(2));
+        let mut replayer = created.await??.leaving_free(Arc::new(self.replica.storage().bytes_to_leave()));
         let shared = self.shared.clone();
         replayer.on_damaged_segment =
             Arc::new(move |segment, problem| shared.progress.note_unreadable(segment, problem));

@@ -5,6 +5,7 @@ import random
 import shlex
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from unittest import mock
 
@@ -67,6 +68,29 @@ class OffloadTest(unittest.TestCase):
                 [[_, entries]] = eventually("room for a segment", lambda: redis.call(*request))
                 self.assertTrue(entries == [[f"{number}-0", ["f", value(number)]]], number)
         self.assertEqual([process.poll() for process in nodes.processes.values()], [None] * 3, nodes.logs()[-5_000:])
+
+    def test_small_disks_accept_other_writes_while_a_larger_stream_is_recovered(self):
+        nodes = self.start_on_small_disks(self.cluster(*SMALL_NODE))
+        count = 2 * (DISK_MIB << 20) // VALUE_BYTES
+        nodes.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
+        nodes.cli("offload", "events", "--keep-bytes=4MiB")
+        with nodes.redis() as redis:
+            append(redis, 1)
+            # A consumer dies with this entry, whose segment therefore stays on the disks.
+            redis.call("XREADGROUP", "GROUP", "g", "dead", "STREAMS", "events", ">")
+            redis.call("XGROUP", "SETID", "events", "g", count)
+            for number in range(2, count + 1):
+                append(redis, number)
+            eventually("the uploads", lambda: nodes.cli("offload", "events")[0]["local_entries"] < 150)
+            redis.call("DEL", "events")
+            eventually("room for an entry", lambda: redis.call("XADD", "other", "*", "f", "v"))
+            [deletion] = nodes.cli("history", "events")
+            with ThreadPoolExecutor() as pool:
+                recovery = pool.submit(nodes.cli, "recover", "events", "--before-index", deletion["log_index"])
+                while not wait([recovery], timeout=0.05).done:
+                    redis.call("XADD", "other", "*", "f", "v")
+                recovery.result()
+            self.assertEqual((redis.call("XLEN", "events"), redis.call("XPENDING", "events", "g")[0]), (count, 1))
 
     def test_a_blocked_read_waits_while_its_filter_passes_many_segments(self):
         nodes = self.cluster(count=1).start_all()

@@ -31,6 +31,12 @@ impl<'a> Storage<'a> {
         self.replica.inner.shared.free_space.free_bytes()
     }
 
+    /// Returns a function for the disk space that temporary files must leave, so that this node stays well above its reserve.
+    pub fn bytes_to_leave(self) -> impl Fn() -> u64 + Send + Sync + use<> {
+        let free_space = self.replica.inner.shared.free_space.clone();
+        move || free_space.bytes_to_leave()
+    }
+
     /// How long the syncs of the log took.
     pub fn sync_times(self) -> Recorded {
         self.replica.inner.shared.log.sync_times()

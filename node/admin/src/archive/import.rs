@@ -9,14 +9,13 @@ use millstream_node_archiver::{OnProgress, Replay};
 use millstream_objects::Retries;
 use millstream_streams::undo::{EntryReader, KeyCopy, Page, TEMPORARY_PREFIX};
 use millstream_streams::{DeleteStream, EntryId, Import, ImportStep, Imported, Key, Offload, Refusal, Reply};
-use millstream_text::size;
 
 use millstream_node_service::Service;
 
 use crate::{Admin, Caller, Error, Result, Unavailable};
 
 /// The pause after the leader has refused a step because it is busy or absent, and before each step while uploads must make room.
-const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 /// The copy of an offloaded stream slows down when this many of its segments wait for their upload.
 const WAITING_SEGMENTS_MAX: u64 = 16;
 
@@ -77,34 +76,6 @@ impl Importer<'_> {
         Retries::reporting_to(self.on_progress).run(store_outage, read).await
     }
 
-    /// Refuses copies that would leave other producers without room. `value_bytes` stay in memory too.
-    pub(super) async fn check_room(&self, local_bytes: u64, value_bytes: u64) -> Result<()> {
-        let replica = &self.admin.replica;
-        let (used, limit) = replica.with_state(|state| state.value_memory());
-        let status = replica.status();
-        let others = status.members.iter().filter(|member| member.node_id != status.node_id);
-        let answers: Vec<_> = others.map(|member| replica.remote().describe_peer(member.node_id, PAUSE)).collect();
-        let free = futures::future::join_all(answers).await.into_iter().flatten().map(|node| node.disk_free_bytes);
-        let disk =
-            free.fold(replica.storage().free_bytes(), u64::min).saturating_sub(replica.config().log.reserve_bytes);
-        let memory = if limit == 0 { u64::MAX } else { limit.saturating_sub(used) };
-        // The store needs room for its index, and for rewriting its files.
-        for (needed, free, what) in [
-            (local_bytes.saturating_add(local_bytes / 2), disk, "disk space"),
-            (value_bytes, memory, "memory for values"),
-        ] {
-            if free < needed {
-                let problem = format!(
-                    "the recovery needs about {} of {what}, and a node has only {}",
-                    size::format(needed),
-                    size::format(free)
-                );
-                return Err(refused("key", problem));
-            }
-        }
-        Ok(())
-    }
-
     /// Returns the log index of the last step. `db` is the database of the target.
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
         // The archive of another cluster can have rows that a member of an earlier version would misread.
@@ -129,12 +100,18 @@ impl Importer<'_> {
             self.send(temporary, step, &mut log_index, &mut limits).await?;
         }
         let mut next = Some(EntryId::MIN);
+        let mut unchecked_bytes = 0;
         while let Some((reader, start)) = copy.entries.as_ref().zip(next) {
             let page = self.page(reader, start).await?;
             next = page.next;
             let entries = page.into_entries();
             copied += entries.len() as u64;
-            if copy.limits.is_some() && self.must_wait_for_uploads(copy, temporary).await {
+            unchecked_bytes += entries.iter().map(|entry| entry.fields.packed_len() as u64).sum::<u64>();
+            if self.bytes_between_checks() < unchecked_bytes {
+                self.wait_for_room().await?;
+                unchecked_bytes = 0;
+            }
+            if copy.limits.is_some() && self.must_wait_for_uploads(copy, temporary) {
                 tokio::time::sleep(PAUSE).await;
             }
             (self.on_progress)(format!("copying a stream: {copied} entries so far"));
@@ -146,11 +123,11 @@ impl Importer<'_> {
         Ok(log_index)
     }
 
-    async fn must_wait_for_uploads(&self, copy: &KeyCopy, temporary: &Key) -> bool {
+    fn must_wait_for_uploads(&self, copy: &KeyCopy, temporary: &Key) -> bool {
         let replica = &self.admin.replica;
         let waiting_max = replica.config().archive.segment_bytes.saturating_mul(WAITING_SEGMENTS_MAX);
         let local_bytes = self.admin.offload_info(temporary).map_or(0, |info| info.local_bytes);
-        waiting_max < local_bytes.saturating_sub(copy.local_bytes) || !replica.storage().has_room_for_segment().await
+        waiting_max < local_bytes.saturating_sub(copy.local_bytes)
     }
 
     /// Updates `log_index`, which is 0 before the first step. That step creates the key, which then gets the `limits`.

@@ -4,6 +4,7 @@ mod history;
 mod import;
 mod offload;
 pub(crate) mod recover;
+mod room;
 pub(crate) mod sites;
 pub(crate) mod undo;
 

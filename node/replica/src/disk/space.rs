@@ -177,6 +177,14 @@ impl FreeSpace {
         self.unused_bytes.load(Ordering::Relaxed).saturating_sub(needed_for(unstored.saturating_add(bytes)))
     }
 
+    /// The space for the changed state, the mark below which new data is refused, and a margin of half the reserve.
+    pub(crate) fn bytes_to_leave(&self) -> u64 {
+        let unstored = self.dirty_bytes.load(Ordering::Relaxed) + self.frozen_bytes.load(Ordering::Relaxed);
+        needed_for(unstored)
+            .saturating_add(self.mark_bytes.load(Ordering::Relaxed))
+            .saturating_add(self.reserve_bytes / 2)
+    }
+
     /// Reserves the space for rows of this size. `None`: they would leave less than half of the reserve.
     pub(crate) fn reserve(&self, bytes: u64) -> Option<Reservation<'_>> {
         let add =
