@@ -87,7 +87,7 @@ impl Worker {
     /// Starts again with the stream `s`, which has this policy, and the stream `other`, which has none.
     async fn create(&mut self, policy: &str) {
         let requests = format!(
-            "FLUSHALL; XGROUP CREATE other g 0 MKSTREAM; XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g BACKOFF 0 0 {policy}"
+            "FLUSHALL; XGROUP CREATE other g 0 MKSTREAM; XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g {policy}"
         );
         assert_eq!(self.ask(&requests).await, "OK");
     }
@@ -100,7 +100,7 @@ impl Worker {
     }
 }
 
-const TWO_DELIVERIES: &str = "MAXDELIVERIES 2 DEADLETTER dead";
+const TWO_DELIVERIES: &str = "MAXDELIVERIES 2 DEADLETTER dead BACKOFF 0 0";
 
 #[test]
 fn a_suspect_is_alone_and_no_busy_stream_blocks_it() {
@@ -187,7 +187,7 @@ fn the_last_delivery_of_a_read_of_0_is_alone_in_its_stream_and_hides_no_other_st
         }
         for path in [Path::Plain, Path::Script] {
             // The entry 2 has one delivery left, and the entry 1 has two. A reply needs several commands.
-            worker.create("MAXDELIVERIES 3 DEADLETTER dead").await;
+            worker.create("MAXDELIVERIES 3 DEADLETTER dead BACKOFF 0 0").await;
             worker.ask("XADD s 1 n 1; XADD s 2 n 1; XREADGROUP GROUP g c STREAMS s >; XCLAIM s g c 0 2").await;
             for id in 7..=9 {
                 worker.ask(&format!("XADD other {id} n {large}; XREADGROUP GROUP g c STREAMS other >")).await;
@@ -205,7 +205,7 @@ fn a_repeated_read_returns_each_entry_with_its_fields_or_fails() {
     run(async {
         let mut worker = Worker::new(&cluster);
         for no_ack in [false, true] {
-            worker.create("LEASE 60000").await;
+            worker.create("LEASE 60000 BACKOFF 0 0").await;
             worker.ask("XADD s 1 n 1; XADD s 2 n 2; XADD other 7 n 7").await;
             let client = worker.client.with_request_key(no_ack.to_string());
             let read = ReadGroup::new("g", "c").count(9).new_entries("s").new_entries("other");
