@@ -46,7 +46,8 @@ async fn earlier_address(archiver: &Archiver, archive: &Archive) -> Result<Optio
         return Ok(None);
     }
     let config = archiver.config();
-    let mut voters = archiver.replica.status().members;
+    let status = archiver.replica.status();
+    let mut voters = status.members;
     voters.retain(|member| member.voter);
     let mut earlier = None;
     for voter in &voters {
@@ -55,7 +56,8 @@ async fn earlier_address(archiver: &Archiver, archive: &Archive) -> Result<Optio
             // Nobody connects to the peer address of a single node, so it is often the default on each machine.
             stored.peer == config.peer_advertise && (1 < voters.len() || stored.client == config.advertise)
         } else {
-            stored.peer == voter.peer_address
+            // A copy has the original's addresses among its members too, but finds no leader there.
+            status.leader_id.is_some() && stored.peer == voter.peer_address
         };
         if is_same {
             return Ok(None);

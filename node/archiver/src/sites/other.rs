@@ -5,6 +5,7 @@
 use std::convert::Infallible;
 
 use millstream_node_archive::{Archive, ArchiveError, Heartbeat, ReleaseNotice};
+use millstream_streams::lineage;
 use tokio::time::{Instant, sleep};
 
 use super::record::Promotion;
@@ -92,8 +93,10 @@ async fn tell_and_report(archiver: &Archiver, archive: &Archive, promotion: &Pro
             // That location may have been lost with its site, or deleted by the operator.
             let heartbeat = other.heartbeat().await.ok().flatten().filter(|_| archiver.replica.hold().is_none());
             let Some(Heartbeat { writer, is_stopped, .. }) = heartbeat else { continue };
+            // The notice holds a cluster, and one that only shares the location must go on.
+            let is_related = lineage(other.cluster_id()) == lineage(&promotion.source_id);
             // A switch that is not final can be aborted, so a site that has stopped its writes also gets the notice once.
-            if noticed.is_none() || !is_stopped && is_due(*noticed) {
+            if is_related && (noticed.is_none() || !is_stopped && is_due(*noticed)) {
                 match put_notice(archiver, other, promotion).await {
                     Ok(()) => *noticed = Some(Instant::now()),
                     Err(_) if has_warned => {}

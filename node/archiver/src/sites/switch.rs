@@ -122,8 +122,10 @@ pub(crate) fn watch_hold(archiver: &Archiver) {
 /// Lets this node restart as a standby when its cluster has found a base of the successor. Until then, the switch may have to
 /// be repeated or aborted, and this cluster may have the only copy of the data.
 async fn follow_successor(archiver: &Archiver) -> Result<(), ArchiveError> {
-    // After a promotion, this cluster may have the only copy of its last writes.
-    let Some(switch) = archiver.site().switch.filter(is_planned) else { return Ok(()) };
+    // After a promotion, this cluster may have the only copy of its last writes. But a leader of the preceding release can have
+    // decided to follow, and then the other nodes have left.
+    let may_follow = |switch: &Switch| is_planned(switch) || switch.found_by.is_some();
+    let Some(switch) = archiver.site().switch.filter(may_follow) else { return Ok(()) };
     if archiver.config().archive.source.is_none() || !agree_to_follow(archiver, &switch).await? {
         return Ok(());
     }
