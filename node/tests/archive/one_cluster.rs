@@ -313,6 +313,27 @@ fn a_copy_at_other_addresses_writes_nothing_to_the_archive_until_it_is_confirmed
 }
 
 #[test]
+fn a_copy_of_three_nodes_writes_nothing_to_the_archive() {
+    let a = Location::new("a");
+    let mut original = start_at(3, &a);
+    let mut copy = Cluster::prepare(3, |config| {
+        at(&a)(config);
+        (config.peer_listen, config.peer_advertise) = (peer(10 + config.node_id), peer(10 + config.node_id));
+        config.initial_members = (1..=3).map(|id| (id, peer(10 + id))).collect();
+    });
+    for id in 1..=3 {
+        original.kill(id);
+        write_image(&copy.data_dir(id), &image(&original.data_dir(id)));
+    }
+    let before = a.content.objects().clone();
+    for id in 1..=3 {
+        copy.boot(id).expect("it starts");
+    }
+    std::thread::sleep(50 * copy.configs[&1].archive.interval);
+    assert!(*a.content.objects() == before);
+}
+
+#[test]
 fn new_addresses_and_a_replaced_member_need_no_confirmation() {
     let a = Location::new("a");
     let mut cluster = start_at(3, &a);
