@@ -26,8 +26,8 @@ pub struct RestoreArguments {
     /// Address at which other nodes will reach this node; start it with the same --peer-advertise or --peer-listen
     #[arg(long, env = "MILLSTREAM_PEER_ADVERTISE", default_value = "127.0.0.1:7421")]
     pub peer_advertise: String,
-    /// Storage engine of the state: sled, redb or memory [default: that of the node that made the backup; sled if the backup
-    /// names none]
+    /// Storage engine of the state: sled, redb or memory [default: redb or memory if the node that made the backup had it, and
+    /// otherwise that of a new node]
     #[arg(long, env = "MILLSTREAM_ENGINE")]
     pub engine: Option<Engine>,
     /// Restore without users and their passwords, for example if all administrators have lost theirs
@@ -85,8 +85,8 @@ pub async fn restore(
     let archive = store.archive_at(&file, &on_progress).await?;
     let engine = match (engine, &archive) {
         (Some(engine), _) => engine,
-        (None, Some(archive)) => millstream_node_archiver::engine_in_archive(archive).await?.unwrap_or_default(),
-        (None, None) => Restore::engine_of(world, &file)?.unwrap_or_default(),
+        (None, Some(archive)) => inherit(millstream_node_archiver::engine_in_archive(archive).await?),
+        (None, None) => inherit(Restore::engine_of(world, &file)?),
     };
     let asked = Restore {
         data_dir: data_dir.to_owned(),
@@ -193,4 +193,12 @@ fn describe_overdue(Overdue { keys, trimmed, scheduled }: &Overdue) -> Vec<Strin
         lines.insert(0, "As soon as the node is released:".to_owned());
     }
     lines
+}
+
+/// The engine for a copy of a node. sled is not safe on every system, so it gives way to the default.
+fn inherit(original: Option<Engine>) -> Engine {
+    match original {
+        None | Some(Engine::Sled) => Engine::default(),
+        Some(engine) => engine,
+    }
 }
