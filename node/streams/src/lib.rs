@@ -44,7 +44,7 @@ mod value;
 
 pub use cluster::expectations::{Expectations, OtherCluster};
 pub use cluster::hold::{ClusterHold, Switch};
-pub use cluster::lineage::{cluster_id_key, lineage, stored_cluster_id, successor_id};
+pub use cluster::lineage::{lineage, successor_id};
 pub use cluster::nodes::NodeRecord;
 pub use cluster::request_keys::RequestKeyMemory;
 pub use cluster::sessions::RequestId;
@@ -58,7 +58,7 @@ pub use encoding::row::RowKey;
 pub use keyspace::defaults::Defaults;
 pub use queries::*;
 pub use state::describe::describe;
-pub use state::meta::Finalization;
+pub use state::meta::{Finalization, cluster_id_key, stored_cluster_id};
 pub use state::restore::RestoreError;
 pub use state::{State, rows};
 pub use stream::config::{Retention, StreamConfig, StreamDefaults};

@@ -4,10 +4,6 @@
 //! chain of any length, and between two restores of one backup. A list of predecessors would grow, and would be a new format, which
 //! a cluster with an unfinished upgrade could not store.
 
-use crate::encoding::codec::DecodeError;
-use crate::encoding::row::{RowKey, RowKind};
-use crate::state::meta::MetaKey;
-
 /// The hexadecimal digits of 64 random bits.
 const LINEAGE_BYTES: usize = 16;
 
@@ -19,14 +15,4 @@ pub fn lineage(cluster_id: &str) -> &str {
 /// The id of a cluster that begins with the state of the cluster `predecessor_id`.
 pub fn successor_id(predecessor_id: &str, random: u64) -> String {
     format!("{}{random:016x}", lineage(predecessor_id))
-}
-
-/// The key of the row for [`stored_cluster_id`].
-pub fn cluster_id_key() -> RowKey {
-    MetaKey {}.encode()
-}
-
-/// The id in the value of that row. `None` if the cluster was not created yet.
-pub fn stored_cluster_id(row: &[u8]) -> Result<Option<String>, DecodeError> {
-    Ok(MetaKey::decode_value(row)?.cluster_id)
 }

@@ -3,8 +3,8 @@
 use minicbor::{Decode, Encode};
 
 use crate::cluster::hold::ClusterHold;
-use crate::encoding::codec;
-use crate::encoding::row::row_kind;
+use crate::encoding::codec::{self, DecodeError};
+use crate::encoding::row::{RowKey, RowKind, row_kind};
 use crate::levels::Version;
 use crate::types::rules::Rules;
 
@@ -90,4 +90,14 @@ pub struct Finalization {
     /// In milliseconds since the Unix epoch.
     #[n(1)]
     pub unix_ms: u64,
+}
+
+/// The key of the row for [`stored_cluster_id`].
+pub fn cluster_id_key() -> RowKey {
+    MetaKey {}.encode()
+}
+
+/// The id in the value of that row. `None` if the cluster was not created yet.
+pub fn stored_cluster_id(row: &[u8]) -> Result<Option<String>, DecodeError> {
+    Ok(MetaKey::decode_value(row)?.cluster_id)
 }
