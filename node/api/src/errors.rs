@@ -112,6 +112,13 @@ impl ApiError {
         Self::new(ErrorReason::NotReady, message).with("cluster", value)
     }
 
+    /// The cluster is new, and has not looked into its archive yet.
+    pub(crate) fn start_not_checked() -> Self {
+        let message = "this new cluster serves no clients until it has looked for an earlier one in its archive; if that \
+                       lasts, run `millstream cluster health`";
+        Self::new(ErrorReason::NotReady, message)
+    }
+
     /// The client has used a cluster with other data. Another of its endpoints may belong to that one.
     pub(crate) fn unrelated_cluster() -> Self {
         let message = "this node belongs to another cluster than the one that this client has used, and was not restored or \

@@ -32,6 +32,8 @@ struct Own<'a> {
     /// Empty until known.
     id: &'a str,
     restored_at: u64,
+    /// The cluster may still get the hold of an empty start.
+    may_be_empty_start: bool,
     /// With its advice.
     hold: Option<(HoldKind, &'a str)>,
 }
@@ -40,7 +42,9 @@ pub(super) fn check(service: &Service, headers: &HeaderMap, path: &str) -> Verdi
     let Some(known) = headers.get(CLUSTER) else { return Verdict::Serve };
     let node = service.node();
     let (id, restored_at) = node.cluster();
-    let own = Own { id: &id, restored_at, hold: node.hold().zip(node.hold_advice()) };
+    // Before the hold is read, because the check ends after it has set the hold.
+    let may_be_empty_start = node.may_be_empty_start();
+    let own = Own { id: &id, restored_at, may_be_empty_start, hold: node.hold().zip(node.hold_advice()) };
     judge(&own, known.to_str().unwrap_or_default(), path)
 }
 
@@ -48,13 +52,16 @@ fn judge(own: &Own<'_>, known: &str, path: &str) -> Verdict {
     let own_lineage = lineage(own.id);
     let repeat_with = |index: u64| Verdict::Repeat(ApiError::repeat_with_cluster(format!("{own_lineage}.{index}")));
     if known == NEW {
+        let is_admin = path.starts_with("/millstream.admin.");
         return match (own.id.is_empty(), own.hold) {
             // An operator must reach a node that has no cluster yet, and a hold explains itself.
             (true, Some(_)) => Verdict::Serve,
             // The client must be free to use the earlier cluster, which the operator will probably restore.
             (false, Some((HoldKind::Empty, _))) => Verdict::Serve,
-            (true, None) if path.starts_with("/millstream.admin.") => Verdict::Serve,
+            (true, None) if is_admin => Verdict::Serve,
             (true, None) => Verdict::Repeat(Unavailable::NoLeader.into()),
+            (false, None) if own.may_be_empty_start && is_admin => Verdict::Serve,
+            (false, None) if own.may_be_empty_start => Verdict::Repeat(ApiError::start_not_checked()),
             // A held copy may never be released, so it must not keep the client from the original.
             (false, Some(_)) => repeat_with(0),
             (false, None) => repeat_with(own.restored_at),
@@ -107,20 +114,31 @@ mod tests {
             ("", STANDBY, "new", Verdict::Serve),
             ("", STANDBY, "00000000000000aa.7", held()),
         ] {
-            assert_eq!(judge(&Own { id, restored_at: 7, hold }, known, APPEND), expected, "{id:?} {hold:?} {known}");
+            assert_eq!(
+                judge(&Own { id, restored_at: 7, may_be_empty_start: false, hold }, known, APPEND),
+                expected,
+                "{id:?} {hold:?} {known}"
+            );
         }
     }
 
     #[test]
     fn an_operator_reaches_a_node_without_a_cluster() {
-        let own = Own { id: "", restored_at: 0, hold: None };
+        let own = Own { id: "", restored_at: 0, may_be_empty_start: false, hold: None };
+        assert_eq!(judge(&own, "new", "/millstream.admin.v1.ClusterService/GetStatus"), Verdict::Serve);
+    }
+
+    #[test]
+    fn no_client_is_bound_to_a_cluster_that_may_be_an_empty_start() {
+        let own = Own { id: ID, restored_at: 0, may_be_empty_start: true, hold: None };
+        assert_eq!(judge(&own, "new", APPEND), Verdict::Repeat(ApiError::start_not_checked()));
         assert_eq!(judge(&own, "new", "/millstream.admin.v1.ClusterService/GetStatus"), Verdict::Serve);
     }
 
     #[test]
     fn a_malformed_value_is_invalid() {
         for known in ["", "00000000000000aa", "00000000000000aa.", "00000000000000aa.-1"] {
-            let verdict = judge(&Own { id: ID, restored_at: 0, hold: None }, known, APPEND);
+            let verdict = judge(&Own { id: ID, restored_at: 0, may_be_empty_start: false, hold: None }, known, APPEND);
             let is_invalid = matches!(verdict, Verdict::Refuse(error) if error.details().1 == Some(CLUSTER.as_str()));
             assert!(is_invalid, "{known:?}");
         }

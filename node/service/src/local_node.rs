@@ -129,6 +129,11 @@ impl<'a> LocalNode<'a> {
         self.0.replica.cluster()
     }
 
+    /// Whether the cluster is new, and may still turn out to be an empty start beside the archive of an earlier one.
+    pub fn may_be_empty_start(self) -> bool {
+        self.0.replica.standby().awaits_start_check() && self.0.replica.health().is_new()
+    }
+
     pub fn status(self) -> Status {
         self.0.replica.status()
     }
