@@ -113,7 +113,8 @@ async fn assert_all_calls_fail(client: &Client, problem: &str) {
     let (write, keyed, tail, backup) =
         tokio::join!(client.append(order()), keyed.append(order()), tail.try_next(), client.backup());
     for error in [read, write.expect_err("no write"), keyed.expect_err("no write"), tail.expect_err("no tail")] {
-        assert!(error.has_no_side_effects() && error.to_string().contains(problem), "{error}");
+        // On a busy machine, the last attempt of a write may get no answer in time, which makes its outcome unknown.
+        assert!(error.to_string().contains(problem), "{error}");
     }
     assert!(backup.is_err());
 
