@@ -151,6 +151,7 @@ test_lost_majority() {
   docker volume rm --force millstream_node-1 millstream_node-2 >/dev/null
   compose run --rm --no-deps node-1 restore /backups/last.backup --node-id 1
   compose up --detach --wait node-1 node-2
+  wait_for millstream cluster release
   application_progress
   docker volume rm millstream_node-3 >/dev/null
   compose up --detach --wait node-3

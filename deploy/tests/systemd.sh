@@ -222,6 +222,7 @@ test_lost_majority() {
       --node-id ${ids[leader]} --peer-advertise stream-$leader.example.net:7421
     chown -R --reference=/var/backups/millstream-old/identity $data" >"$work/restore.log" 2>&1
   on "$leader" systemctl start millstream-node
+  wait_for millstream cluster release
   application_progress
   join_with_new_id "${followers[0]}"
   join_with_new_id "${followers[1]}"

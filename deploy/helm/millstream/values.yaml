@@ -145,6 +145,8 @@ backup:
   schedules:
     - { name: daily, schedule: "0 3 * * *" }
     - { name: weekly, schedule: "0 5 * * 0" }
+  # Leaves out the offloaded entries, so that a restore needs the archive for them.
+  withoutOffloaded: false
   # With `replicas: 0`: a job makes a backup from this claim of a node, without a majority and without a password. See "A lost
   # majority" in docs/operations/kubernetes-backup.md.
   fromClaim: ""

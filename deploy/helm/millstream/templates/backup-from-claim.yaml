@@ -14,6 +14,11 @@ disk of a machine may be too small for them.
 {{- $flags := print (include "millstream.ownArchiveArgs" .) (include "millstream.archiveArgs" .) }}
 {{- $backup = concat $backup (fromYamlArray $flags) }}
 {{- end }}
+{{- $containers := dict "initContainers" $backup "containers" $verify }}
+{{- /* Such a file cannot be verified without the archive. The restore still checks all its checksums. */}}
+{{- if .Values.backup.withoutOffloaded }}
+{{- $containers = dict "containers" (append $backup "--without-offloaded") }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -43,12 +48,12 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       restartPolicy: Never
-      {{- range $kind, $args := dict "initContainers" $backup "containers" $verify }}
+      {{- range $kind, $args := $containers }}
       {{ $kind }}:
         - {{ set (include "millstream.container" $ | fromYaml) "name" (first $args) | toYaml | indent 10 | trim }}
           args: {{ toJson $args }}
           {{- /* The verification must not rely on the archive. */}}
-          {{- if eq $kind "initContainers" }}
+          {{- if eq (first $args) "backup" }}
           env:
             {{- toYaml $.Values.extraEnv | nindent 12 }}
           {{- end }}

@@ -40,7 +40,7 @@ spec:
             - {{ include "millstream.clientContainer" $ | indent 14 | trim }}
                 - name: backups
                   mountPath: /backups
-              command: [/usr/bin/millstream, backup, --force]
+              command: [/usr/bin/millstream, backup, --force{{ if $.Values.backup.withoutOffloaded }}, --without-offloaded{{ end }}]
               args: [/backups/{{ .name }}.backup]
 {{- end }}
 {{- end }}
