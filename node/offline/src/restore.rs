@@ -95,7 +95,8 @@ pub async fn restore(
         engine,
         segment_bytes: LogOptions::default().segment_bytes,
         with_users: !without_users,
-        is_held: false,
+        // An earlier state is often only examined, while the old cluster still runs.
+        is_held: until.is_some(),
     };
     let mut new_archive = None;
     let restored = match (archive, until) {
@@ -151,7 +152,8 @@ fn describe(asked: &Restore, restored: &Restored, new_archive: Option<String>) -
     match new_archive {
         _ if *segments == 0 => {}
         Some(location) => lines.push(format!(
-            "The offloaded entries are now in {segments} segments at {location}. Start all nodes with that location as --archive."
+            "The offloaded entries are now in {segments} segments in the folder {cluster_id} at {location}. Start all nodes with that \
+             location as --archive, or delete the folder if you discard this node."
         )),
         None => lines.push(format!(
             "Old entries are in {segments} segments in the archive of the old cluster. Start all nodes with that location as \
