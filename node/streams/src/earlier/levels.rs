@@ -68,6 +68,11 @@ impl Meta {
     pub(crate) fn level_after_restore(&self, is_held: bool) -> Option<u32> {
         self.feature_level.max(Some(if is_held { VERSION_0_5 } else { VERSION_0_4 }))
     }
+
+    /// Nodes of 0.7.0 drop the finalization at a promotion, so all nodes do until the upgrade is finished.
+    pub(crate) fn keeps_finalization(&self) -> bool {
+        Some(VERSION_0_8) <= self.feature_level
+    }
 }
 
 impl Rules {

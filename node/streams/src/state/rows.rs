@@ -110,7 +110,10 @@ impl NewCluster {
 
     /// The rows that describe the new cluster. Must be called after all rows were converted.
     pub fn finish(self) -> [(RowKey, Bytes); 2] {
-        let NewCluster { cluster_id, restored_at, with_users, hold, meta } = self;
+        let NewCluster { cluster_id, restored_at, with_users, hold, mut meta } = self;
+        if !meta.keeps_finalization() {
+            meta.finalization = None;
+        }
         let meta = Meta {
             cluster_id: Some(cluster_id),
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
