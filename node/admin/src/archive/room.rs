@@ -47,9 +47,7 @@ impl Importer<'_> {
     /// copy of an offloaded stream fits only as long as the uploads keep up.
     pub(super) async fn wait_for_room(&self) -> Result<()> {
         let deadline = Instant::now() + WAIT_MAX;
-        while !self.admin.replica.storage().has_room_for_segment().await
-            || self.least_free_bytes_of_others().await < self.bytes_to_leave()
-        {
+        while !self.has_room().await {
             if deadline <= Instant::now() {
                 let problem = "a node lacks the disk space for the rest of the copy, which was therefore removed; free some space, \
                                check `millstream cluster health` for failing uploads, and repeat the command";
@@ -59,6 +57,13 @@ impl Importer<'_> {
             tokio::time::sleep(PAUSE).await;
         }
         Ok(())
+    }
+
+    async fn has_room(&self) -> bool {
+        let storage = self.admin.replica.storage();
+        // Only this node can also count the reusable space within its files.
+        let has_own_room = self.bytes_to_leave() <= storage.free_bytes() || storage.has_room_for_segment().await;
+        has_own_room && self.bytes_to_leave() <= self.least_free_bytes_of_others().await
     }
 
     /// A node refuses new data below its reserve. Half of that more is for what arrives before the next check.
