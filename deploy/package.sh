@@ -78,8 +78,7 @@ tar --create --directory="$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --own
 python3 "$here/package/wheel.py" "$tree" "$version" "manylinux_${glibc/./_}_$machine" "$work/packages"
 unset MILLSTREAM_PACKAGES
 build_python_wheel "$work/packages"
-# find_node reads requirements-node.txt in that folder.
-here=$here/../node/interop/redis find_node
+require_node
 build_node_package "$work/packages"
 
 # The default of some distributions is zstd, which older ones cannot read. Level 1 takes a quarter of the time of level 6.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Builds and installs the package for Node.js without changing the checkout. The pinned tools and the built package remain in the
-# user's cache folder. Needs Node.js 20 and npm.
+# user's cache folder. Needs Node.js 26 and npm.
 
 node_package=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 node_cache=${XDG_CACHE_HOME:-$HOME/.cache}/millstream

@@ -10,7 +10,6 @@
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../redis/install.sh
 source "$here/install.sh"
@@ -28,7 +27,7 @@ if [[ -z ${MILLSTREAM_CHROMIUM:-} ]]; then
   MILLSTREAM_CHROMIUM=$(command -v chromium)
 fi
 if [[ -n ${MILLSTREAM_SCREENSHOTS:-} ]]; then MILLSTREAM_SCREENSHOTS=$(realpath -m "$MILLSTREAM_SCREENSHOTS"); fi
-find_node
+require_node
 node_copy "$suite/browser" "$work/browser"
 # shellcheck disable=SC2119 # nothing else to build
 cluster_build

@@ -4,7 +4,6 @@
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../frameworks/install.sh
 source "$suite/../frameworks/install.sh"
@@ -72,7 +71,7 @@ for argument; do
 done
 debian_libraries=$("$python" "$suite/arguments.py" "$@")
 
-find_node
+require_node
 node_copy "$suite/node" "$work/node"
 find_debian_programs
 for library in $debian_libraries; do prepare_debian_library "$library"; done

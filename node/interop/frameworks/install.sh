@@ -22,9 +22,7 @@ prepare_python() {
 
 # Creates the folder $work/$1, in which node finds the packages of the program $1.
 install_node_packages() {
-  # find_node reads requirements-node.txt in this folder.
-  local here=$frameworks/../redis
-  find_node
+  require_node
   [[ -d $work/$1 ]] || node_copy "$frameworks/node/packages/$(framework_of "$1")" "$work/$1"
 }
 

@@ -67,7 +67,7 @@ size and the seconds that the framework took. It runs once, without a fault.
 Programs:
 $(printf '%s ' "${catalogue[@]%%:*}" | fold -s -w 110 | sed 's/^/  /; s/ $//')
 
-Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. Symfony, Laravel
+Needs Python 3.11, Node.js 26 and cargo. Symfony, Laravel
 and Sidekiq need Debian 12, whose PHP and Ruby are unpacked into the cache; elsewhere they are skipped: the exit code
 is 77, or 1 if one was named.
 --redis needs micromamba, unless SERVERS_REDIS names a redis-server.

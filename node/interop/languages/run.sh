@@ -39,7 +39,6 @@ for part; do
 done
 ((${#selected[@]} == 0)) || mapfile -t parts < <(printf '%s\n' "${selected[@]}" | sort -u)
 
-# find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
 source "$suite/../../../deploy/local/cluster.sh"
@@ -176,7 +175,7 @@ run_tests() {
 }
 
 cluster_build --example order_scenario
-find_node
+require_node
 cat "$CLUSTER_ROOT/client/python/requirements.txt" "$suite/requirements-abilities.txt" \
   <(grep '^redis=' "$suite/../failover/requirements.txt") >"$work/requirements.txt"
 python_install "$work/requirements.txt"

@@ -31,7 +31,7 @@ asyncio), node-redis (current, 3.x), ioredis, go-redis and Jedis.
   --redis-server BINARY  run against a Redis with `appendfsync always`, which is killed and restarted instead of the
                          leader. This verifies that the tests expect the behaviour of Redis
 
-Needs Python 3.11 and cargo. If node 20 or newer and npm are missing, node is installed from PyPI. go-redis needs go 1.24
+Needs Python 3.11, Node.js 26 and cargo. go-redis needs go 1.24
 (1.21 downloads it), and respects the variables of Go (GOPROXY, GOWORK, ...). Jedis needs JDK 17 or newer, and mvn or
 JEDIS_CLASSPATH, a folder with the jars of Jedis and its dependencies.
 TEXT

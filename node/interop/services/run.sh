@@ -6,7 +6,6 @@
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
 # shellcheck source=SCRIPTDIR/../redis/install.sh
 source "$here/install.sh"
@@ -20,7 +19,7 @@ examples=$CLUSTER_ROOT/client/examples
 commit=$(git -C "$CLUSTER_ROOT" rev-parse HEAD)
 
 servers_install chromium chromium || cluster_fail "install chromium"
-find_node
+require_node
 node_copy "$suite/browser" "$work/browser"
 
 cp -r "$examples/orders-fastapi" "$work/fastapi"
