@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 350
     container: &debian
       # Several suites use the packages of Debian 12. The packaged programs need a C library that is not older than its one.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests with faults create namespaces and loop devices.
       options: --init --privileged --volume /dev:/dev
       env:
@@ -37,7 +37,7 @@ jobs:
       - &node
         uses: actions/setup-node@6044e13b5dc448c55e2357c09f80417699197238 # v6.2.0
         with:
-          node-version: 22
+          node-version: 26
       - &micromamba
         uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
@@ -60,7 +60,7 @@ jobs:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal --no-self-update && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update && rustup default 1.100
       - run: deploy/local/run.sh --demo
       - run: cargo test --workspace --no-fail-fast
 

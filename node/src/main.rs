@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     let mut arguments = match Arguments::read() {
         Ok(arguments) => arguments,
         Err(problem) => {
-            fail_as_service(&problem);
+            let _ = fail_as_service(&problem);
             return ExitCode::from(EXIT_USAGE);
         }
     };
@@ -101,7 +101,7 @@ fn run_tool(arguments: &Arguments, tool: Tool) -> ExitCode {
         return run(&World::real());
     }
     data_dir::pin_for_tool(&arguments.data_dir, run).unwrap_or_else(|problem| {
-        fail(&problem);
+        let _ = fail(&problem);
         ExitCode::from(EXIT_TOOL_FAILED)
     })
 }

@@ -94,7 +94,7 @@ impl Nemesis {
     pub fn heal(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.nemesis(format_args!("heal"));
         self.to_come = Vec::new().into_iter().peekable();
-        for fault in self.under_way.drain(..).collect::<Vec<_>>() {
+        for fault in std::mem::take(&mut self.under_way) {
             self.end(cluster, fault);
         }
         self.core = Effect::default();

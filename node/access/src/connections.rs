@@ -211,7 +211,7 @@ impl ClientConnection {
             if self.is_for_administrators.load(Ordering::Relaxed) && !caller.account.is_administrator() {
                 return Err(NoRoom::Files);
             }
-            if usage.connections.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
+            if usage.connections.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
                 usage.traffic.calls.fetch_add(1, Ordering::Relaxed);
                 usage.errors.fetch_add(1, Ordering::Relaxed);
                 return Err(NoRoom::UserLimit { user: caller.name().to_owned(), max });

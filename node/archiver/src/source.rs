@@ -186,7 +186,7 @@ impl<'a> Source<'a> {
 /// may believe that this node follows it. But the newer cluster may also be a test, so the report must not advise deleting data.
 pub(crate) async fn watch_former_source(archiver: &Archiver, cluster_id: &str) -> Infallible {
     let options = &archiver.config().archive;
-    let Some(store) = &options.source else { return std::future::pending().await };
+    let Some(store) = &options.source else { std::future::pending().await };
     let archive = Archive::new(store.clone(), cluster_id);
     loop {
         let applied = archiver.applied_index();

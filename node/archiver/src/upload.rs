@@ -129,7 +129,7 @@ impl<'a> Uploader<'a> {
             archiver.progress.advance(name.last);
             archiver.replica.mark("archive_log_uploaded");
             let left = &archiver.progress.bytes_until_base;
-            let before = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| Some(it.saturating_sub(length)));
+            let before = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| Some(it.saturating_sub(length)));
             if before.is_ok_and(|before| (1..=length).contains(&before)) {
                 archiver.progress.check_now.notify_one();
             }

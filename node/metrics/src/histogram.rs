@@ -23,7 +23,7 @@ pub struct Histogram {
 pub struct Recorded {
     pub sum_seconds: f64,
     pub count: u64,
-    /// The upper bound in seconds and the number of durations in each bucket. The last bound is [`f64::MAX`].
+    /// The upper bound in seconds and the number of durations in each bucket. The last bound is infinite.
     pub buckets: Vec<(f64, u64)>,
 }
 
@@ -37,7 +37,7 @@ impl Histogram {
 
     pub fn read(&self) -> Recorded {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let bounds = BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::MAX]);
+        let bounds = BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY]);
         let buckets: Vec<_> = bounds.zip(self.counts.iter().chain([&self.longer]).map(read)).collect();
         let count = buckets.iter().map(|(_, count)| count).sum();
         Recorded { sum_seconds: read(&self.sum_us) as f64 / 1e6, count, buckets }
@@ -57,6 +57,6 @@ mod tests {
         let Recorded { sum_seconds, count, buckets } = histogram.read();
         assert_eq!((sum_seconds, count), (20.000_102, 5));
         let filled: Vec<_> = buckets.into_iter().filter(|(_, count)| 0 < *count).collect();
-        assert_eq!(filled, [(0.000_05, 2), (0.000_1, 1), (10.0, 1), (f64::MAX, 1)]);
+        assert_eq!(filled, [(0.000_05, 2), (0.000_1, 1), (10.0, 1), (f64::INFINITY, 1)]);
     }
 }

@@ -60,7 +60,7 @@ impl Family {
         rows: impl IntoIterator<Item = ([(&'static str, T); N], V)>,
     ) -> Self {
         let own = |(labels, value): ([(&'static str, T); N], V)| {
-            (labels.map(|(name, label)| (name, escaped(label.into()))).into(), value.into())
+            (labels.map(|(name, label)| (name, label.into())).into(), value.into())
         };
         self.rows.extend(rows.into_iter().map(own));
         self
@@ -80,14 +80,6 @@ impl Family {
 
     pub(super) fn record(self, times: Recorded) -> Self {
         self.row([], Value::Times(times))
-    }
-}
-
-/// prometheus-client writes the values of labels as they are.
-fn escaped(label: String) -> String {
-    match label.contains(['\\', '"', '\n']) {
-        true => label.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"),
-        false => label,
     }
 }
 
@@ -133,7 +125,8 @@ pub(super) fn encode(families: Vec<Family>, accepted: &str) -> (&'static str, St
     }
 }
 
-/// In the older format, the descriptions of counters have the same name as their values.
+/// In the older format, the descriptions of counters have the same name as their values. The library's encoder for that
+/// format writes `le="1"` for `le="1.0"`, so the names of series would depend on the format.
 fn as_prometheus(open_metrics: &str) -> String {
     let counters: Vec<&str> =
         open_metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter")).collect();

@@ -322,7 +322,7 @@ fn a_wrong_port_is_refused_and_the_id_stays_free() {
     for has_secret in [false, true] {
         let protect = move |config: &mut Config| {
             let secret = Secret::new(b"a secret that is long enough".to_vec());
-            config.security.cluster_secret = Some(secret).filter(|_| has_secret);
+            config.security.cluster_secret = has_secret.then_some(secret);
         };
         let mut cluster = Cluster::start(1, protect);
         let with_ports = |config: &mut Config| {

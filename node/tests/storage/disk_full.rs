@@ -49,7 +49,7 @@ impl Quota {
     }
 
     fn take(&self, bytes: u64) -> io::Result<()> {
-        let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(bytes));
+        let taken = self.free.try_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(bytes));
         taken.map(drop).map_err(|_| io::Error::from(io::ErrorKind::StorageFull))
     }
 

@@ -197,7 +197,7 @@ fn a_long_read_contains_no_concurrent_write() {
         let fill = "for n=1,3000 do redis.call('XADD','s','*','f','v') redis.call('SET',n,n) end".replace(' ', "\t");
         assert_eq!(writer.ask_all(&[&format!("EVAL {fill} 0"), "SET moved0 v"]).await, ["nil", "OK"]);
         let write = async {
-            for n in 0.. {
+            for n in 0..u64::MAX {
                 let rename = format!("RENAME moved{n} moved{}", n + 1);
                 writer.ask_all(&[&["XADD s MAXLEN 3000 * f v"; 50][..], &[&rename]].concat()).await;
             }

@@ -15,7 +15,7 @@ pub(super) async fn add(key: &Key<'_, '_>, kind: Kind, mut strings: Vec<&[u8]>, 
         Kind::SortedSet => "ZADD",
     };
     if kind == Kind::SortedSet {
-        strings.chunks_exact_mut(2).for_each(<[_]>::reverse);
+        strings.as_chunks_mut::<2>().0.iter_mut().for_each(|pair| pair.reverse());
     }
     write(key, verb, &strings, kind.width(), writes).await
 }

@@ -189,7 +189,7 @@ impl FreeSpace {
     pub(crate) fn reserve(&self, bytes: u64) -> Option<Reservation<'_>> {
         let add =
             |reserved: u64| reserved.checked_add(bytes).filter(|all| self.reserve_bytes / 2 <= self.left_after(*all));
-        self.reserved_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.reserved_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(Reservation { free_space: self, bytes })
     }
 

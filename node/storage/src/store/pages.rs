@@ -23,7 +23,7 @@ use std::sync::{Arc, OnceLock};
 
 use millstream_node_world::File;
 use parking_lot::{Mutex, MutexGuard};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 const PAGE: usize = 4096;
 pub(super) const PAGE_BYTES: u64 = PAGE as u64;
@@ -97,7 +97,7 @@ impl CheckedFile {
         self.file.read_exact_at(out, place(first))?;
         let mut sums = self.sums();
         let group = sums.group(&*self.file, first / GROUP_PAGES)?;
-        for (number, page) in (first..).zip(out.chunks_exact(PAGE)) {
+        for (number, page) in (first..).zip(out.as_chunks::<PAGE>().0) {
             let expected = sum_at(group, number);
             let fine = match expected {
                 0 => page.iter().all(|byte| *byte == 0),
@@ -123,7 +123,7 @@ impl CheckedFile {
         {
             let mut sums = self.sums();
             let group = sums.group(&*self.file, first / GROUP_PAGES)?;
-            for (number, page) in (first..).zip(data.chunks_exact(PAGE)) {
+            for (number, page) in (first..).zip(data.as_chunks::<PAGE>().0) {
                 set_sum(group, number, sum(number, page));
             }
             for number in first + (data.len() / PAGE) as u64..end {
@@ -136,16 +136,16 @@ impl CheckedFile {
 }
 
 impl StorageBackend for CheckedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.len.load(Ordering::Acquire))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if self.len.load(Ordering::Acquire) < offset.saturating_add(out.len() as u64) {
-            return Err(self.damaged(format!("the file ends before byte {offset} and {} more", out.len())));
+            return Err(self.damaged(format!("the file ends before byte {offset} and {} more", out.len())).into());
         }
         if offset == 0 && out.len() <= HEADER_MAX {
-            return self.read_header(out);
+            return Ok(self.read_header(out)?);
         }
         let mut first = whole_pages(offset, out.len())?;
         let mut rest = out;
@@ -159,7 +159,7 @@ impl StorageBackend for CheckedFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let before = self.len.load(Ordering::Acquire);
         let mut sums = self.sums();
         if len < before {
@@ -184,7 +184,7 @@ impl StorageBackend for CheckedFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         {
             let mut sums = self.sums();
             for group in std::mem::take(&mut sums.changed) {
@@ -192,12 +192,12 @@ impl StorageBackend for CheckedFile {
                 self.file.write_all_at(content, place_of_sums(group))?;
             }
         }
-        self.file.sync()
+        Ok(self.file.sync()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if offset == 0 && data.len() <= HEADER_MAX {
-            return self.write_header(data);
+            return Ok(self.write_header(data)?);
         }
         let mut first = whole_pages(offset, data.len())?;
         let is_large = LARGE_WRITE_BYTES <= data.len();
@@ -306,7 +306,7 @@ mod tests {
         (0..count * PAGE).map(|at| (at / 7 + at + seed) as u8).collect()
     }
 
-    fn read(file: &CheckedFile, page: u64, count: usize) -> io::Result<Vec<u8>> {
+    fn read(file: &CheckedFile, page: u64, count: usize) -> Result<Vec<u8>, BackendError> {
         let mut out = vec![0; count * PAGE];
         file.read(page * PAGE_BYTES, &mut out).map(|()| out)
     }

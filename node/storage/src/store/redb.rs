@@ -1,11 +1,10 @@
-//! The engine redb 4, on the world's file system.
+//! The engine redb 5, on the world's file system.
 //!
 //! One table in one file. Each commit is a transaction of redb with two-phase commit and a saved allocator state
 //! ("quick repair"): it takes two syncs, and an open after a crash reads a few pages instead of all. `pages.rs`
 //! verifies the pages below redb. redb starts no threads and reads no clock, so it can run in the simulator.
 
 use std::io;
-use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -160,7 +159,7 @@ impl RawStore for RedbStore {
         }
         let range = self.call(|| {
             let table = self.db()?.begin_read()?.open_table(TABLE)?;
-            Ok(table.range::<&[u8]>((Bound::Included(&start[..]), Bound::Excluded(&end[..])))?)
+            Ok(table.range_owned(&start[..]..&end[..])?)
         });
         let mut range = match range {
             Ok(range) => Some(range),

@@ -55,7 +55,7 @@ impl Retention {
 
     /// The references that a client has named.
     pub fn named_references(&self) -> Option<References> {
-        Some(self.references).filter(|_| *self != self.naming(None))
+        (*self != self.naming(None)).then_some(self.references)
     }
 
     /// The retention after this one has replaced `present`. If it names no references, the present ones stay.

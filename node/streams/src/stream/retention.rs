@@ -133,7 +133,7 @@ impl Stream {
 
     /// The stored blocks that the retention examines at `now_ms`. `None`: only enforcing it on a clone shows that.
     pub(crate) fn blocks_for_retention(&self, now_ms: u64) -> Option<Vec<BlockSpan>> {
-        let retention = Some(&self.config.retention).filter(|_| self.references_of_retention() == References::Acked)?;
+        let retention = (self.references_of_retention() == References::Acked).then_some(&self.config.retention)?;
         self.blocks_of_finished(retention.bounds(now_ms))
     }
 

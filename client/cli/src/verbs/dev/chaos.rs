@@ -97,13 +97,19 @@ impl Checks {
             must_exit,
         } = self;
         let values = |words: &[String]| Values { stream: words[0].clone(), field: words.get(1).cloned() };
-        let results =
-            |words: &[String]| Results { input: values(words), streams: words[2].split(',').map(Into::into).collect() };
+        let results = |words: &[String; 3]| Results {
+            input: values(words),
+            streams: words[2].split(',').map(Into::into).collect(),
+        };
         Expectations {
-            unique: unique.chunks(1).chain(unique_field.chunks_exact(2)).map(values).collect(),
-            no_gaps: no_gaps.chunks_exact(2).map(values).collect(),
-            exactly_once: exactly_once.chunks_exact(3).map(results).collect(),
-            in_order: in_order.chunks_exact(2).map(values).collect(),
+            unique: unique
+                .chunks(1)
+                .chain(unique_field.as_chunks::<2>().0.iter().map(|words| &words[..]))
+                .map(values)
+                .collect(),
+            no_gaps: no_gaps.as_chunks::<2>().0.iter().map(|words| values(words)).collect(),
+            exactly_once: exactly_once.as_chunks().0.iter().map(results).collect(),
+            in_order: in_order.as_chunks::<2>().0.iter().map(|words| values(words)).collect(),
             max_dead_letters,
             verify,
             max_pause,

@@ -67,7 +67,7 @@ impl View {
             // The read began at an unknown id before its first entry.
             Action::Read { count, .. } => {
                 let before = entries.first().map_or(LAST, |first| first.id);
-                (false, *count, Some(before).filter(|_| !entries.is_empty()).map(previous).or(Some(LAST)))
+                (false, *count, (!entries.is_empty()).then_some(before).map(previous).or(Some(LAST)))
             }
             _ => (false, NEVER, None),
         };

@@ -125,21 +125,21 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     if pairs.is_empty() || !pairs.len().is_multiple_of(2) {
         return Err(ErrorReply::arity("xadd"));
     }
+    let (pairs, _) = pairs.as_chunks::<2>();
     // As a field, it would be stored and check nothing.
     let is_id =
         |value: &[u8]| str::from_utf8(value).is_ok_and(|id| id.parse::<EntryId>().is_ok() || id.parse::<u64>().is_ok());
-    if pairs.chunks_exact(2).any(|pair| pair[0].eq_ignore_ascii_case(b"IFKEYLAST") && is_id(&pair[1])) {
+    if pairs.iter().any(|[name, value]| name.eq_ignore_ascii_case(b"IFKEYLAST") && is_id(value)) {
         return Err(ErrorReply::err("syntax error, IFKEYLAST must come before the id"));
     }
     if id == NewId::Explicit(EntryId::MIN) {
         return Err(ErrorReply::err("The ID specified in XADD must be greater than 0-0"));
     }
-    let fields =
-        Fields::from_pairs(pairs.chunks_exact(2).map(|pair| (&pair[0], &pair[1]))).map_err(|error| match error {
-            FieldsError::Empty => ErrorReply::arity("xadd"),
-            FieldsError::TooLarge => ErrorReply::limit("Elements are too large to be stored"),
-            error => error.into(),
-        })?;
+    let fields = Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value))).map_err(|error| match error {
+        FieldsError::Empty => ErrorReply::arity("xadd"),
+        FieldsError::TooLarge => ErrorReply::limit("Elements are too large to be stored"),
+        error => error.into(),
+    })?;
     let append = Append {
         stream: arguments.key_named(name)?,
         id,
