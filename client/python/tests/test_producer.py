@@ -2,10 +2,14 @@ import asyncio
 import os
 import subprocess
 import sys
+import threading
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import millstream as m
-from cluster import Case, unused_address
+from cluster import PATIENCE, Case, unused_address
+from millstream._threads import background_loop
 
 
 class Producer(Case):
@@ -66,6 +70,35 @@ class Producer(Case):
                 await producer.send({"n": 2})
                 await asyncio.sleep(0)
                 producer._sender.cancel()
+
+    async def test_send_does_not_wait_for_the_loop_and_returns_ordinary_futures(self):
+        proceed, called = threading.Event(), []
+        self.addCleanup(proceed.set)
+        background_loop().call_soon_threadsafe(proceed.wait, PATIENCE)
+        with m.Producer(self.client, self.stream) as producer:
+            sent = [producer.send({"n": number}) for number in range(4)]
+            # The first two are used before they have their ids, and the others only afterwards.
+            self.assertEqual((sent[0].done(), sent[0].running(), sent[0].cancel()), (False, True, False))
+            self.assertRaises(futures.TimeoutError, sent[0].result, 0)
+            sent[1].add_done_callback(called.append)
+            proceed.set()
+            self.assertEqual(futures.wait(sent[:2], PATIENCE).done, set(sent[:2]))
+        sent[2].add_done_callback(called.append)
+        self.assertEqual((called, set(futures.as_completed(sent, 0))), (sent[1:3], set(sent)))
+        self.assertEqual((sent[3].done(), sent[3].running(), sent[3].cancel(), sent[3].exception()), (True, False, False, None))
+        ids = [entry.id for entry in self.client.range(self.stream)]
+        self.assertEqual(await asyncio.gather(*map(asyncio.wrap_future, sent)), ids)
+
+    def test_an_entry_that_a_close_overtakes_is_stored_or_refused_when_send_returns(self):
+        def send_while(close):
+            producer, has_room = m.Producer(client, self.stream), m.AsyncProducer._has_room
+            with mock.patch.object(m.AsyncProducer, "_has_room", lambda *both: close(producer) or has_room(*both)):
+                return producer.send({"n": 0})
+
+        client = self.connect()
+        self.assertEqual(send_while(m.Producer.close).result(0), self.client.range(self.stream)[0].id)
+        self.assertRaises(m.ClosedError, send_while, lambda _: client.close())
+        self.assertEqual(self.numbers(), [0])
 
     def test_threads_share_a_producer(self):
         with m.Producer(self.client, self.stream, max_entries=8) as producer, ThreadPoolExecutor(4) as threads:

@@ -17,6 +17,7 @@ from ._calls import Response
 from ._client import AsyncClient
 from ._consumer import AsyncConsumer
 from ._errors import invalid
+from ._future import EntryFuture
 from ._options import Options
 from ._producer import AsyncProducer
 from ._threads import Workers, background_loop, wait
@@ -136,7 +137,17 @@ class Producer:
 
         See `AsyncProducer.send` for `key`.
         """
-        return wait(self._inner._enqueue(fields, key))
+        inner, process_id = self._inner, os.getpid()
+        result = EntryFuture(process_id)
+        queued = inner._prepare(fields, key, result)
+        if not inner._offer(queued, process_id):
+            wait(inner._enqueue(queued))
+        elif not inner._is_sending():
+            background_loop().call_soon_threadsafe(inner._start_sender)
+        if inner._closed or inner._client._closing:
+            # Another thread has begun to close during this call, perhaps too early to wait for this entry.
+            wait(inner._confirm(result))
+        return result
 
     def flush(self) -> None:
         """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""

@@ -1,7 +1,6 @@
 """The errors of the library."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 from enum import Enum
 
 
@@ -123,6 +122,7 @@ _REFUSALS: dict[Reason, type[RefusedError]] = {
     Reason.UNAUTHENTICATED: AccessDeniedError,
     Reason.PERMISSION_DENIED: AccessDeniedError,
 }
+_ENCODING_ERRORS = (TypeError, ValueError, OverflowError, AttributeError)
 
 
 def refusal(message: str, reason: Reason, metadata: Mapping[str, str]) -> RefusedError:
@@ -140,12 +140,18 @@ def is_interrupt(exception: tuple[object, ...]) -> bool:
     return any(isinstance(it, BaseException) and not isinstance(it, Exception) for it in exception)
 
 
-@contextmanager
-def encoding(field: str = "request") -> Iterator[None]:
-    """Converts the errors of protobuf about types, ranges and encodings to InvalidArgumentError."""
-    try:
-        yield
-    except MillstreamError:
-        raise
-    except (TypeError, ValueError, OverflowError, AttributeError) as error:
-        raise invalid(field, str(error)) from error
+class encoding:
+    """Converts the errors of protobuf about types, ranges and encodings to InvalidArgumentError.
+
+    It is a class, because a producer uses it for each entry, and `contextmanager` is slow.
+    """
+
+    def __init__(self, field: str = "request") -> None:
+        self._field = field
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, _ENCODING_ERRORS) and not isinstance(error, MillstreamError):
+            raise invalid(self._field, str(error)) from error

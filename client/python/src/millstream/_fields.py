@@ -19,10 +19,11 @@ def to_bytes(value: str | bytes) -> bytes:
 
 
 def to_value(value: object) -> bytes:
-    if isinstance(value, str | bytes):
+    # A union in `isinstance` would be built again for each value.
+    if isinstance(value, (str, bytes)):
         return to_bytes(value)
     # A bool is an int, but readers could expect "1", "true" or "True".
-    if isinstance(value, bool) or not isinstance(value, int | float):
+    if isinstance(value, bool) or not isinstance(value, (int, float)):
         if isinstance(value, TEXT_TYPES):
             return to_bytes(to_plain(value))
         raise TypeError(f"expected str, bytes, int or float, not {type(value).__name__}; json_fields() stores other types")
@@ -44,7 +45,7 @@ def to_pairs(fields: Any, make: Callable[..., T]) -> list[T]:
         pairs = []
         for pair in fields:
             # A string of two characters would unpack like a pair.
-            if not isinstance(pair, tuple | list):
+            if not isinstance(pair, (tuple, list)):
                 raise TypeError("expected a mapping, or pairs of name and value")
             name, value = pair
             pairs.append(make(name=to_bytes(name), value=to_value(value)))

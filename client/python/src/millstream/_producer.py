@@ -8,9 +8,9 @@ import os
 import time
 import weakref
 from collections import deque
-from collections.abc import Iterator
-from concurrent.futures import Future
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from . import _convert as convert
 from ._calls import ANSWER_SECONDS, Calls
@@ -27,6 +27,8 @@ from ._errors import (
     refusal,
 )
 from ._failure import pauses
+from ._fields import to_pairs
+from ._future import EntryFuture
 from ._process import keep
 from ._types import EntryId, Fields
 from .v1 import batch_service_pb2 as batches
@@ -39,48 +41,29 @@ BATCH_ENTRIES_MAX = 1_000
 BATCH_BYTES_MAX = 512 << 10
 
 
-class _Result(Future[EntryId]):
-    """The future of an entry. Only the process that has queued the entry completes it."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._process_id = os.getpid()
-
-    def _check_process(self) -> None:
-        if self._process_id != os.getpid() and not self.done():
-            raise OutcomeUnknownError("the entry was sent before a fork, and only the parent gets its result")
-
-    def result(self, timeout: float | None = None) -> EntryId:
-        self._check_process()
-        return super().result(timeout)
-
-    def exception(self, timeout: float | None = None) -> BaseException | None:
-        self._check_process()
-        return super().exception(timeout)
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Queued:
-    operation: batches.BatchOperation
-    size: int
-    result: Future[EntryId]
-
-    def key(self) -> str:
-        return self.operation.append.request.key
+    # An encoded BatchRequest with only this entry. Joining such bytes joins their operations.
+    request: bytes
+    has_key: bool
+    result: EntryFuture | asyncio.Future[EntryId]
+    # The size of all entries of the producer up to and including this one.
+    end: int = 0
 
 
 @dataclass(slots=True)
 class _Unconfirmed:
-    """Counts the entries that are not stored, and whose failure no flush has reported. It outlives its producer."""
+    """The entries that are not stored, and whose failure no flush has reported. It outlives its producer."""
 
     stream: str
     process_id: int
-    count: int = 0
+    queue: deque[_Queued]
+    failed: int = 0
 
     def warn(self) -> None:
-        if self.count and self.process_id == os.getpid():
+        if (count := len(self.queue) + self.failed) and self.process_id == os.getpid():
             text = "the producer of the stream %r was not closed; entries that may be lost: %d; close it or its client"
-            log.warning(text, self.stream, self.count)
+            log.warning(text, self.stream, count)
 
 
 class AsyncProducer:
@@ -111,17 +94,21 @@ class AsyncProducer:
         self._start_empty()
 
     def _start_empty(self) -> None:
-        self._process_id = os.getpid()
+        # The entries without a result, beginning with those of the batch in progress. Any thread appends, and only the loop
+        # removes. There is no lock, because a signal handler that closes the producer can interrupt the thread that holds it.
         self._queue: deque[_Queued] = deque()
-        self._bytes = 0
-        self._accepted = self._finished = 0
+        # The `end` of the last entries that were queued and finished. A race of threads miscounts only until its entries finish.
+        self._queued_end = self._finished_end = 0
+        self._finished = 0
         self._admission = asyncio.Lock()
         self._progress = asyncio.Event()
         self._sender: asyncio.Task[None] | None = None
         self._first_error: Exception | None = None
-        self._unconfirmed = _Unconfirmed(self._stream, self._process_id)
+        self._unconfirmed = _Unconfirmed(self._stream, os.getpid(), self._queue)
         # At the latest when the process exits.
         weakref.finalize(self, self._unconfirmed.warn)
+        # This is last, because it lets other threads use the queue.
+        self._process_id = os.getpid()
 
     def _forget_inherited_entries(self) -> None:
         """The parent of a fork appends the entries that it has queued."""
@@ -148,22 +135,23 @@ class AsyncProducer:
         `key` is that of `AsyncClient.append`. An entry with a key takes a call of its own. If that ends with OutcomeUnknownError,
         the entry may still be appended after later ones.
         """
-        result = asyncio.wrap_future(await self._enqueue(fields, key))
-        # `flush` reports errors, so asyncio need not log those that the caller does not retrieve.
-        result.add_done_callback(lambda done: done.cancelled() or done.exception())
+        result: asyncio.Future[EntryId] = asyncio.get_running_loop().create_future()
+        queued = self._prepare(fields, key, result)
+        if self._offer(queued, os.getpid()):
+            self._start_sender()
+        else:
+            await self._enqueue(queued)
         return result
 
     async def flush(self) -> None:
         """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
         self._forget_inherited_entries()
         async with self._admission:
-            accepted = self._accepted
+            accepted = self._finished + len(self._queue)
         while self._finished < accepted:
             await self._wait_for_progress()
-        # Lets the futures of `send` receive their results.
-        await asyncio.sleep(0)
-        error, self._first_error = self._first_error, None
-        self._set_unconfirmed(self._accepted - self._finished)
+        error, self._first_error, self._unconfirmed.failed = self._first_error, None, 0
+        self._leave_client_if_idle()
         if error is not None:
             raise error
 
@@ -173,7 +161,7 @@ class AsyncProducer:
         try:
             await self.flush()
         finally:
-            if self._finished == self._accepted:
+            if not self._queue:
                 await self._calls.close(self._timeout)
 
     async def _close_in_time(self) -> None:
@@ -186,49 +174,76 @@ class AsyncProducer:
     def _time_limit(self) -> float:
         return min(self._timeout, self._deadline - time.monotonic())
 
-    def _set_unconfirmed(self, count: int) -> None:
-        self._unconfirmed.count = count
-        if count:
+    def _leave_client_if_idle(self) -> None:
+        # In this order, an entry that another thread queues meanwhile is not missed.
+        self._client._producers.discard(self)
+        if self._queue or self._unconfirmed.failed:
             self._client._producers.add(self)
-        else:
-            self._client._producers.discard(self)
 
-    async def _enqueue(self, fields: Fields, key: str | None) -> Future[EntryId]:
+    def _prepare(self, fields: Fields, key: str | None, result: EntryFuture | asyncio.Future[EntryId]) -> _Queued:
+        """Any thread may call this."""
         if self._closed:
             raise ClosedError("the producer is closed")
-        self._forget_inherited_entries()
+        request = batches.BatchRequest()
+        append = request.operations.add().append
         with encoding():
-            append = convert.to_append(self._stream, fields)
+            append.stream = self._stream
+            to_pairs(fields, append.fields.add)
             if key is not None:
                 append.request.key = convert.check_key(key)
         if self._tracing is not None:
             # The entry is sent later, together with those of other traces.
             with self._tracing.produce("create", append):
                 pass
-        operation = batches.BatchOperation(append=append)
-        queued = _Queued(operation, operation.ByteSize(), _Result())
-        # A running future cannot be cancelled.
-        queued.result.set_running_or_notify_cancel()
+        return _Queued(request.SerializeToString(), key is not None, result)
+
+    def _offer(self, queued: _Queued, process_id: int) -> bool:
+        """Queues an entry unless it has to wait. Any thread may call this."""
+        if process_id != self._process_id or self._admission.locked() or not self._has_room(queued):
+            return False
+        self._add(queued)
+        return True
+
+    async def _enqueue(self, queued: _Queued) -> None:
+        self._forget_inherited_entries()
         # The lock is fair, so waiting entries keep their order.
         async with self._admission:
-            while not self._has_room(queued.size):
+            while not self._has_room(queued):
                 await self._wait_for_progress()
-            if self._client._closing:
-                raise ClosedError("the client is closed")
-            self._queue.append(queued)
-            self._accepted += 1
-            self._set_unconfirmed(self._unconfirmed.count + 1)
-            self._bytes += queued.size
+            self._add(queued)
         self._start_sender()
-        return queued.result
+
+    async def _confirm(self, result: EntryFuture) -> None:
+        """Waits until an entry is stored, or raises its error."""
+        while not result.done():
+            await self._wait_for_progress()
+        result.result()
+
+    def _has_room(self, queued: _Queued) -> bool:
+        entries, size = len(self._queue), self._queued_end - self._finished_end + len(queued.request)
+        return entries == 0 or (entries < self._max_entries and size <= self._max_bytes)
+
+    def _add(self, queued: _Queued) -> None:
+        if self._client._closing:
+            raise ClosedError("the client is closed")
+        queued.end = self._queued_end = self._queued_end + len(queued.request)
+        self._queue.append(queued)
+        self._client._producers.add(self)
+
+    def _is_sending(self) -> bool:
+        """If True, the entries that are in the queue now will be sent. Any thread may call this."""
+        return self._sender is not None and not self._sender.done()
 
     def _start_sender(self) -> None:
-        if self._sender is None or self._sender.done():
+        if self._queue and not self._is_sending():
             self._sender = asyncio.create_task(self._send_all())
+            self._sender.add_done_callback(self._sender_ended)
 
-    def _has_room(self, size: int) -> bool:
-        entries = self._accepted - self._finished
-        return entries == 0 or (entries < self._max_entries and self._bytes + size <= self._max_bytes)
+    def _sender_ended(self, sender: asyncio.Task[None]) -> None:
+        # Another thread can queue an entry between the last look of the task and its end.
+        if not sender.cancelled():
+            sender.result()
+            self._start_sender()
 
     async def _wait_for_progress(self) -> None:
         # When `asyncio.run` ends or is interrupted, it cancels all tasks.
@@ -239,72 +254,74 @@ class AsyncProducer:
     async def _send_all(self) -> None:
         limit, delays, has_warned = BATCH_ENTRIES_MAX, pauses(), False
         while self._queue:
-            batch = self._take_batch(limit)
+            batch, before = self._next_batch(limit), self._finished
             try:
-                refused = await self._send_batch(batch)
+                await self._send_batch(batch)
             except asyncio.CancelledError:
-                rest = [queued for queued in batch if not queued.result.done()]
-                self._finish(rest, [OutcomeUnknownError("the task of the producer was cancelled during a call")] * len(rest))
+                cancelled = OutcomeUnknownError("the task of the producer was cancelled during a call")
+                self._finish([cancelled] * (before + len(batch) - self._finished))
                 raise
-            finished = len(batch) - len(refused)
+            finished = self._finished - before
             if finished:
                 delays = pauses()
+            if finished == len(batch):
+                limit = min(2 * limit, BATCH_ENTRIES_MAX)
+                continue
             # A refused batch also takes space in the log, so the next one is only as large as what had room.
-            limit = max(1, finished) if refused else min(2 * limit, BATCH_ENTRIES_MAX)
-            if refused:
-                self._queue.extendleft(reversed(refused))
-                pause = next(delays)
-                if self._room_deadline <= time.monotonic() + pause:
-                    rest = list(self._queue)
-                    self._queue.clear()
-                    message = f"the stream {self._stream!r} stayed full for the timeout of the closing producer"
-                    full = StreamFullError(message, Reason.STREAM_FULL, {"stream": self._stream})
-                    self._finish(rest, [full] * len(rest))
-                    return
-                if not has_warned:
-                    log.warning("the stream %r is full; the producer waits", self._stream)
-                    has_warned = True
-                await asyncio.sleep(pause)
+            limit, pause = max(1, finished), next(delays)
+            if self._room_deadline <= time.monotonic() + pause:
+                message = f"the stream {self._stream!r} stayed full for the timeout of the closing producer"
+                self._finish([StreamFullError(message, Reason.STREAM_FULL, {"stream": self._stream})] * len(self._queue))
+                return
+            if not has_warned:
+                log.warning("the stream %r is full; the producer waits", self._stream)
+                has_warned = True
+            await asyncio.sleep(pause)
 
-    def _take_batch(self, limit: int) -> list[_Queued]:
-        batch = [self._queue.popleft()]
-        size = batch[0].size
-        while self._queue and len(batch) < limit and size + self._queue[0].size <= BATCH_BYTES_MAX:
-            batch.append(self._queue.popleft())
-            size += batch[-1].size
+    def _next_batch(self, limit: int) -> list[_Queued]:
+        batch: list[_Queued] = []
+        size = 0
+        # An iterator would fail if another thread appends.
+        for index in range(min(limit, len(self._queue))):
+            queued = self._queue[index]
+            size += len(queued.request)
+            if batch and size > BATCH_BYTES_MAX:
+                break
+            batch.append(queued)
         return batch
 
-    async def _send_batch(self, batch: list[_Queued]) -> list[_Queued]:
-        """Returns the entries from the first one on for which the stream had no room. The others get their results."""
-        parts = _parts(batch)
-        for part in parts:
-            outcomes = await self._append_with_key(part[0]) if part[0].key() else await self._append(part)
-            self._finish(part[: len(outcomes)], outcomes)
+    async def _send_batch(self, batch: list[_Queued]) -> None:
+        """Finishes the entries before the first one for which the stream has no room."""
+        unsent = len(batch)
+        for part in _parts(batch):
+            outcomes = await self._append_with_key(part[0]) if part[0].has_key else await self._append(part)
+            self._finish(outcomes)
             if len(outcomes) < len(part):
-                return list(itertools.chain(part[len(outcomes) :], *parts))
+                return
+            unsent -= len(part)
             if isinstance(error := outcomes[-1], UnavailableError | OutcomeUnknownError):
                 # Otherwise an outage would take the whole timeout for each entry with a key.
-                rest = list(itertools.chain.from_iterable(parts))
-                unsent = UnavailableError(f"not sent, because an earlier entry failed: {error}", error.reason, error.metadata)
-                self._finish(rest, [unsent] * len(rest))
-        return []
+                message = f"not sent, because an earlier entry failed: {error}"
+                self._finish([UnavailableError(message, error.reason, error.metadata)] * unsent)
+                return
 
-    def _finish(self, entries: list[_Queued], outcomes: list[EntryId | Exception]) -> None:
-        for queued, outcome in zip(entries, outcomes, strict=True):
-            if isinstance(outcome, EntryId):
-                self._set_unconfirmed(self._unconfirmed.count - 1)
-                queued.result.set_result(outcome)
-            else:
-                queued.result.set_exception(outcome)
+    def _finish(self, outcomes: Sequence[EntryId | Exception]) -> None:
+        """Gives the first entries of the queue their results."""
+        for outcome in outcomes:
+            queued = self._queue.popleft()
+            self._finished, self._finished_end = self._finished + 1, queued.end
+            if not isinstance(outcome, EntryId):
+                self._unconfirmed.failed += 1
                 self._first_error = self._first_error or outcome
-            self._bytes -= queued.size
-        self._finished += len(entries)
+            _complete(queued.result, outcome)
+        self._leave_client_if_idle()
         self._progress.set()
 
     async def _append_with_key(self, queued: _Queued) -> list[EntryId | Exception]:
         """Returns the outcome, or none if the stream is full."""
         try:
-            response = await self._calls.call_unless_full(queued.operation.append, streams.AppendResponse, self._time_limit())
+            append = batches.BatchRequest.FromString(queued.request).operations[0].append
+            response = await self._calls.call_unless_full(append, streams.AppendResponse, self._time_limit())
         except StreamFullError:
             return []
         except Exception as error:
@@ -313,9 +330,9 @@ class AsyncProducer:
 
     async def _append(self, batch: list[_Queued]) -> list[EntryId | Exception]:
         """Returns one outcome for each entry before the first one for which the stream has no room."""
-        operations = [queued.operation for queued in batch]
-        request = batches.BatchRequest(operations=operations, mode=batches.BATCH_MODE_CONTINUE_ON_ERROR)
         try:
+            request = batches.BatchRequest.FromString(b"".join([queued.request for queued in batch]))
+            request.mode = batches.BATCH_MODE_CONTINUE_ON_ERROR
             response = await self._calls.call(request, batches.BatchResponse, self._time_limit())
         except InvalidArgumentError as error:
             if len(batch) == 1:
@@ -328,26 +345,37 @@ class AsyncProducer:
             return [error] * len(batch)
         if len(response.results) != len(batch):
             return [OutcomeUnknownError("the response does not have one result for each entry")] * len(batch)
-        # Nothing in the batch makes room, so no entry after such a refusal was appended.
-        results = itertools.takewhile(lambda result: result.error.reason != Reason.STREAM_FULL.value, response.results)
-        return [_outcome(result) for result in results]
+        return list(_outcomes(response))
 
 
 def _parts(batch: list[_Queued]) -> Iterator[list[_Queued]]:
-    """Splits a batch into calls. A request key covers a whole call, and a repeated entry would have other neighbours.
-
-    The idempotency keys of the stream would fit into a batch. But by default it keeps them for a shorter time, and at most
-    10,000, so that it recognises no entry of a longer sequence that is repeated.
-    """
-    for key, entries in itertools.groupby(batch, _Queued.key):
-        if key:
+    """Splits a batch into calls. A request key covers a whole call, and a repeated entry would have other neighbours."""
+    for has_key, entries in itertools.groupby(batch, attrgetter("has_key")):
+        if has_key:
             yield from ([queued] for queued in entries)
         else:
             yield list(entries)
 
 
-def _outcome(result: batches.BatchResult) -> EntryId | Exception:
-    if result.HasField("append"):
-        return convert.from_id(result.append.id)
-    reason = next((reason for reason in Reason if reason.value == result.error.reason), Reason.UNSPECIFIED)
-    return refusal(result.error.message, reason, result.error.metadata)
+def _outcomes(response: batches.BatchResponse) -> Iterator[EntryId | Exception]:
+    for result in response.results:
+        if result.HasField("append"):
+            yield convert.from_id(result.append.id)
+            continue
+        reason = next((reason for reason in Reason if reason.value == result.error.reason), Reason.UNSPECIFIED)
+        # Nothing in the batch makes room, so no entry after such a refusal was appended.
+        if reason is Reason.STREAM_FULL:
+            return
+        yield refusal(result.error.message, reason, result.error.metadata)
+
+
+def _complete(result: EntryFuture | asyncio.Future[EntryId], outcome: EntryId | Exception) -> None:
+    # The caller can cancel a future of asyncio, and a producer can outlive a loop.
+    if not isinstance(result, EntryFuture) and (result.done() or result.get_loop().is_closed()):
+        return
+    if isinstance(outcome, EntryId):
+        result.set_result(outcome)
+    else:
+        result.set_exception(outcome)
+        # `flush` reports errors, so asyncio need not log those that the caller does not retrieve.
+        result.exception()
