@@ -59,6 +59,29 @@ class Keys(Case):
         self.assertEqual([result.result() for result in sent], [entry.id for entry in self.client.range(self.stream)])
         self.assertEqual(self.client.append(self.stream, {"n": 0}, key=f"{self.stream}:0"), sent[0].result())
 
+    def test_a_producer_repeats_idempotency_keys(self):
+        for count in (20, 30):
+            with m.Producer(self.connect(), self.stream) as producer:
+                sent = [producer.send({"n": number}, producer="p", idempotency_key=str(number)) for number in range(count)]
+                self.assertRaises(m.InvalidArgumentError, producer.send, {"n": 0}, idempotency_key="k")
+        self.assertEqual(self.numbers(), list(range(30)))
+        self.assertEqual([result.result() for result in sent], [entry.id for entry in self.client.range(self.stream)])
+
+    async def test_idempotency_keys_share_a_call_and_an_invalid_one_fails_alone(self):
+        producer = m.AsyncProducer(self.connect_async(), self.stream)
+
+        async def send(*keys):
+            sent = [await producer.send({"n": len(key)}, producer="p", idempotency_key=key) for key in keys]
+            return await asyncio.gather(*sent, return_exceptions=True)
+
+        with mock.patch.object(producer._calls, "call", wraps=producer._calls.call) as call:
+            first, second, repeated = await send("a", "bb", "a")
+        self.assertEqual((call.call_count, repeated), (1, first))
+        invalid, repeated, _ = await send("", "bb", "ccc")
+        self.assertEqual((type(invalid), repeated, self.numbers()), (m.InvalidArgumentError, second, [1, 2, 3]))
+        with self.assertRaises(m.InvalidArgumentError):
+            await producer.close()
+
     async def test_entries_with_and_without_keys_keep_their_order_and_a_conflict_fails_alone(self):
         producer = m.AsyncProducer(self.connect_async(), self.stream)
         for number, key in enumerate([None, None, self.stream, self.stream, None, self.dead]):

@@ -132,14 +132,21 @@ class Producer:
     def __exit__(self, *exception: object) -> None:
         wait(self._inner.__aexit__(*exception))
 
-    def send(self, fields: Fields, *, key: str | None = None) -> Future[EntryId]:
+    def send(
+        self,
+        fields: Fields,
+        *,
+        key: str | None = None,
+        producer: str | bytes | None = None,
+        idempotency_key: str | bytes | None = None,
+    ) -> Future[EntryId]:
         """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block.
 
-        See `AsyncProducer.send` for `key`.
+        See `AsyncProducer.send` for the keys.
         """
         inner, process_id = self._inner, os.getpid()
         result = EntryFuture(process_id)
-        queued = inner._prepare(fields, key, result)
+        queued = inner._prepare(fields, key, producer, idempotency_key, result)
         if not inner._offer(queued, process_id):
             wait(inner._enqueue(queued))
         elif not inner._is_sending():

@@ -40,13 +40,15 @@ BATCH_ENTRIES_MAX = 1_000
 # Well below the 1 MiB that nginx accepts by default. A larger entry is sent alone.
 BATCH_BYTES_MAX = 512 << 10
 
+_Result = EntryFuture | asyncio.Future[EntryId]
+
 
 @dataclass(slots=True)
 class _Queued:
     # An encoded BatchRequest with only this entry. Joining such bytes joins their operations.
     request: bytes
     has_key: bool
-    result: EntryFuture | asyncio.Future[EntryId]
+    result: _Result
     # The size of all entries of the producer up to and including this one.
     end: int = 0
 
@@ -129,14 +131,23 @@ class AsyncProducer:
         except Exception as error:
             log.warning("the interrupted producer of the stream %r has failed entries: %s", self._stream, error)
 
-    async def send(self, fields: Fields, *, key: str | None = None) -> asyncio.Future[EntryId]:
+    async def send(
+        self,
+        fields: Fields,
+        *,
+        key: str | None = None,
+        producer: str | bytes | None = None,
+        idempotency_key: str | bytes | None = None,
+    ) -> asyncio.Future[EntryId]:
         """Queues an entry, and waits while the queue is full. Returns the future of its id; cancelling that has no effect.
+
+        `producer` and `idempotency_key` are those of `AsyncClient.append_once`. A repeated entry gets the id of the first one.
 
         `key` is that of `AsyncClient.append`. An entry with a key takes a call of its own. If that ends with OutcomeUnknownError,
         the entry may still be appended after later ones.
         """
         result: asyncio.Future[EntryId] = asyncio.get_running_loop().create_future()
-        queued = self._prepare(fields, key, result)
+        queued = self._prepare(fields, key, producer, idempotency_key, result)
         if self._offer(queued, os.getpid()):
             self._start_sender()
         else:
@@ -180,7 +191,9 @@ class AsyncProducer:
         if self._queue or self._unconfirmed.failed:
             self._client._producers.add(self)
 
-    def _prepare(self, fields: Fields, key: str | None, result: EntryFuture | asyncio.Future[EntryId]) -> _Queued:
+    def _prepare(
+        self, fields: Fields, key: str | None, producer: str | bytes | None, idempotency_key: str | bytes | None, result: _Result
+    ) -> _Queued:
         """Any thread may call this."""
         if self._closed:
             raise ClosedError("the producer is closed")
@@ -189,6 +202,7 @@ class AsyncProducer:
         with encoding():
             append.stream = self._stream
             to_pairs(fields, append.fields.add)
+            convert.set_producer(append, producer, idempotency_key)
             if key is not None:
                 append.request.key = convert.check_key(key)
         if self._tracing is not None:
@@ -369,7 +383,7 @@ def _outcomes(response: batches.BatchResponse) -> Iterator[EntryId | Exception]:
         yield refusal(result.error.message, reason, result.error.metadata)
 
 
-def _complete(result: EntryFuture | asyncio.Future[EntryId], outcome: EntryId | Exception) -> None:
+def _complete(result: _Result, outcome: EntryId | Exception) -> None:
     # The caller can cancel a future of asyncio, and a producer can outlive a loop.
     if not isinstance(result, EntryFuture) and (result.done() or result.get_loop().is_closed()):
         return
