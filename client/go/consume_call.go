@@ -14,6 +14,8 @@ const messageSettlementsMax = 1000
 type consumeCall struct {
 	// It has an element when there is something to do.
 	wake chan struct{}
+	// The window that the node knows. The worker's mutex guards it.
+	maxEntries uint32
 
 	mu         sync.Mutex
 	unsent     []*pb.ConsumeRequest

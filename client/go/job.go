@@ -16,6 +16,7 @@ import (
 // job is a delivery that a worker has.
 type job struct {
 	Delivery
+	receivedAt time.Time
 	// These three are set when its handler starts. The timer is for HandlerTimeout.
 	startedAt time.Time
 	cancel    context.CancelCauseFunc

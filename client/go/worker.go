@@ -8,16 +8,11 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"millstream/pb"
-)
-
-const (
-	windowEntriesMax = 10_000
-	// If no handler has started for this time, the entries that wait go to other consumers.
-	stallTime = 2 * time.Second
 )
 
 // The causes with which the context of a handler ends.
@@ -42,9 +37,12 @@ type ConsumeOptions struct {
 	// Name is that of the consumer. The default is unique, contains the host name and the process id, and is deleted after a stop.
 	Name string
 
-	// MaxEntries and MaxBytes limit the entries that the worker holds, including those that wait for a handler. Zero: twice
-	// Concurrency, and 16 MiB.
-	MaxEntries, MaxBytes int
+	// MaxEntries limits the entries that the worker holds, including those that wait for a handler. A crash counts as a failed delivery
+	// of each. Zero: twice Concurrency, and while the handlers are fast, up to 256 or 16 times Concurrency, whichever is more.
+	MaxEntries int
+
+	// MaxBytes limits the size of those entries. Zero: 16 MiB.
+	MaxBytes int
 }
 
 // worker has the state of one call of Client.Consume.
@@ -69,12 +67,11 @@ type worker struct {
 	unconfirmed map[uint64]*pb.Settlement
 	// The number of jobs whose batches are on their way. They count against the concurrency, so that 1 keeps the results in order.
 	storing int
-	// The most unsettled entries. It is lower than in start while the handlers are slow.
-	window uint32
+	window  window
 	// When a handler has last started, or entries have begun to wait.
-	progressAt            time.Time
-	lease                 time.Duration
-	extension, stallCheck *time.Timer
+	progressAt           time.Time
+	lease                time.Duration
+	extension, waitCheck *time.Timer
 	// Nil unless a node has accepted a call.
 	call                                        *consumeCall
 	isDrained                                   bool
@@ -92,11 +89,11 @@ type worker struct {
 // with [ErrOutcomeUnknown] if results remain unconfirmed after a stop.
 func (c *Client) Consume(ctx context.Context, stream, group string, handler Handler, options ConsumeOptions) error {
 	options.Concurrency, options.Grace = cmp.Or(options.Concurrency, 1), cmp.Or(options.Grace, 30*time.Second)
-	options.MaxEntries = cmp.Or(options.MaxEntries, min(2*options.Concurrency, windowEntriesMax))
+	window := newWindow(options.Concurrency, options.MaxEntries)
 	switch {
 	case handler == nil:
 		return invalid("handler", "must not be nil")
-	case min(options.Concurrency, options.MaxEntries) < 1 || max(options.Concurrency, options.MaxEntries) > windowEntriesMax:
+	case min(options.Concurrency, window.base) < 1 || max(options.Concurrency, window.base) > windowEntriesMax:
 		return invalid("options", "Concurrency and MaxEntries must be from 1 to 10,000")
 	case options.MaxBytes < 0 || options.Grace < time.Millisecond || options.HandlerTimeout != 0 && options.HandlerTimeout < time.Millisecond:
 		return invalid("options", "MaxBytes must not be negative, and Grace and HandlerTimeout must be at least 1 ms")
@@ -108,7 +105,7 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		Stream:         stream,
 		Group:          group,
 		Consumer:       cmp.Or(options.Name, fmt.Sprintf("%s-%d-%06x", host, os.Getpid(), rand.N(1<<24))),
-		MaxEntries:     uint32(options.MaxEntries),
+		MaxEntries:     uint32(window.base),
 		MaxBytes:       uint64(options.MaxBytes),
 		ExtendsLeases:  true,
 		DeleteConsumer: options.Name == "",
@@ -127,7 +124,7 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		held:        map[uint64]*job{},
 		running:     map[*job]bool{},
 		unconfirmed: map[uint64]*pb.Settlement{},
-		window:      start.MaxEntries,
+		window:      window,
 	}
 	defer context.AfterFunc(ctx, func() { w.update(w.stop) })()
 	defer context.AfterFunc(c.closing, func() { w.update(w.stopForClose) })()
@@ -206,7 +203,7 @@ func (w *worker) stop() {
 	if !w.isStopping {
 		w.isStopping = true
 		w.sendDrain()
-		w.releaseWaiting()
+		w.releaseWaiting(0)
 	}
 }
 
@@ -229,23 +226,26 @@ func (w *worker) abandonHandlers() {
 	}
 }
 
-func (w *worker) releaseWaiting() {
-	for _, job := range w.waiting {
+// releaseWaiting keeps this many of the oldest entries.
+func (w *worker) releaseWaiting(kept int) {
+	kept = min(kept, len(w.waiting))
+	for _, job := range w.waiting[kept:] {
 		w.release(job)
 	}
-	w.waiting = nil
+	w.waiting = slices.Delete(w.waiting, kept, len(w.waiting))
 }
 
 func (w *worker) accept(message *pb.LeasedEntries) {
+	now := time.Now()
 	if len(w.waiting) == 0 {
-		w.progressAt = time.Now()
+		w.progressAt = now
 	}
 	for _, leased := range message.Entries {
-		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}}
+		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}, receivedAt: now}
 		w.held[job.Token], w.waiting = job, append(w.waiting, job)
 	}
 	if w.isStopping {
-		w.releaseWaiting()
+		w.releaseWaiting(0)
 	}
 	w.setLease(message.LeaseMs)
 	w.startHandlers()
@@ -263,39 +263,44 @@ func (w *worker) startHandlers() {
 		w.progressAt = time.Now()
 		w.begin(job)
 	}
-	if w.stallCheck == nil {
-		w.checkStall()
+	if w.waitCheck == nil {
+		w.checkWaiting()
 	}
 }
 
-// checkStall gives the entries that wait behind slow handlers to other consumers.
-func (w *worker) checkStall() {
-	w.stallCheck = nil
+// checkWaiting gives the entries that wait behind slow handlers to other consumers.
+func (w *worker) checkWaiting() {
+	w.waitCheck = nil
 	if len(w.waiting) == 0 || w.call == nil {
 		return
 	}
-	if rest := stallTime - time.Since(w.progressAt); rest > 0 {
-		w.stallCheck = w.later(rest, w.checkStall)
+	untilStall := stallTime - time.Since(w.progressAt)
+	if untilStall <= 0 {
+		w.shrink(0)
 		return
 	}
+	untilLate := waitTimeMax - time.Since(w.waiting[0].receivedAt)
+	if untilLate <= 0 {
+		// Entries of a larger window can arrive after it has shrunk.
+		if max(w.window.size, len(w.waiting)) > w.window.base {
+			w.shrink(min(w.window.size, w.window.base))
+		}
+		untilLate = waitTimeMax
+	}
+	w.waitCheck = w.later(min(untilStall, untilLate), w.checkWaiting)
+}
+
+// shrink releases the entries that wait beyond a smaller window.
+func (w *worker) shrink(size int) {
+	w.window.resize(size)
 	// Before the releases, or the node would deliver those entries to this worker again.
-	w.resize(0)
-	w.releaseWaiting()
+	w.sendWindow()
+	w.releaseWaiting(max(size-len(w.running)-w.storing, 0))
 }
 
-func (w *worker) resize(window int) {
-	if uint32(window) != w.window {
-		w.window = uint32(window)
-		w.sendWindow()
-	}
-}
-
-// vacate gives the place of a job to the next one. Entries are fetched ahead only behind fast handlers.
+// vacate gives the place of a job to the next one.
 func (w *worker) vacate(job *job) {
-	if time.Since(job.startedAt) < stallTime {
-		w.resize(w.options.MaxEntries)
-	} else {
-		w.resize(min(w.options.MaxEntries, w.options.Concurrency))
-	}
+	w.window.record(time.Since(job.startedAt))
+	w.sendWindow()
 	w.startHandlers()
 }

@@ -76,7 +76,7 @@ func (w *worker) serve(ctx context.Context, attempt attempt, limit time.Duration
 	if w.update(func() { w.isCalling, isClosing = true, w.isClosing }); isClosing {
 		return false, &failure{}
 	}
-	call := &consumeCall{wake: make(chan struct{}, 1)}
+	call := &consumeCall{wake: make(chan struct{}, 1), maxEntries: w.start.MaxEntries}
 	call.send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_Start{Start: w.start}})
 	go call.sendTo(callContext, stream)
 	for {
@@ -120,9 +120,7 @@ func (w *worker) receive(call *consumeCall, response *pb.ConsumeResponse) {
 func (w *worker) resume(call *consumeCall, started *pb.ConsumeStarted) {
 	w.call, w.lease = call, fromMs(started.LeaseMs)
 	w.sendHeartbeats(call, fromMs(started.HeartbeatMs))
-	if w.window != w.start.MaxEntries {
-		w.sendWindow()
-	}
+	w.sendWindow()
 	if w.isStopping {
 		w.sendDrain()
 	}
@@ -141,7 +139,7 @@ func (w *worker) forgetCall() (isClosing bool) {
 			job.isExtending = false
 		}
 		// The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
-		w.releaseWaiting()
+		w.releaseWaiting(0)
 	})
 	return isClosing
 }
@@ -156,8 +154,9 @@ func (w *worker) sendHeartbeats(call *consumeCall, interval time.Duration) {
 }
 
 func (w *worker) sendWindow() {
-	if w.call != nil {
-		w.call.send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_MaxEntries{MaxEntries: w.window}})
+	if size := uint32(w.window.size); w.call != nil && w.call.maxEntries != size {
+		w.call.maxEntries = size
+		w.call.send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_MaxEntries{MaxEntries: size}})
 	}
 }
 

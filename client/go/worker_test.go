@@ -1,0 +1,111 @@
+package millstream_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"millstream"
+	"millstream/pb"
+)
+
+// fakeNode lets a test decide when entries arrive, and see the messages of a worker.
+type fakeNode struct {
+	pb.UnimplementedDeliveryServiceServer
+	consume func(call pb.DeliveryService_ConsumeServer) error
+}
+
+func (n *fakeNode) Consume(call pb.DeliveryService_ConsumeServer) error { return n.consume(call) }
+
+func (n *fakeNode) start(t *testing.T) (endpoint string) {
+	listener, server := must(net.Listen("tcp", "127.0.0.1:0")), grpc.NewServer()
+	pb.RegisterDeliveryServiceServer(server, n)
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	return listener.Addr().String()
+}
+
+// deliver serves a call with the entries 1-1 to 1-count, whose tokens are their numbers. They arrive together, whatever the window.
+func deliver(call pb.DeliveryService_ConsumeServer, count uint64, observe func(*pb.ConsumeRequest)) error {
+	const hourMs = 3_600_000
+	send := func(response *pb.ConsumeResponse) { _ = call.Send(response) }
+	entries := &pb.LeasedEntries{LeaseMs: hourMs}
+	for n := range count {
+		entries.Entries = append(entries.Entries, &pb.LeasedEntry{Entry: &pb.Entry{Id: &pb.EntryId{Ms: 1, Seq: n + 1}}, Token: n + 1})
+	}
+	for {
+		request, err := call.Recv()
+		if err != nil {
+			return nil
+		}
+		observe(request)
+		switch {
+		case request.GetStart() != nil:
+			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Started{Started: &pb.ConsumeStarted{LeaseMs: hourMs, HeartbeatMs: hourMs}}})
+			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Entries{Entries: entries}})
+		case request.GetDrain():
+			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Drained{Drained: true}})
+		case request.GetSettle() != nil:
+			settled := &pb.SettlementResults{}
+			for _, it := range request.GetSettle().Settlements {
+				settled.Results = append(settled.Results, &pb.SettlementResult{Id: it.Id, Token: it.Token, Action: it.Action, Accepted: true})
+			}
+			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Settled{Settled: settled}})
+		}
+	}
+}
+
+// connectTo returns a context that ends with stop, or after a minute.
+func connectTo(t *testing.T, log io.Writer, endpoints ...string) (ctx context.Context, stop func(), client *millstream.Client) {
+	client = must(millstream.New(millstream.Options{Endpoints: endpoints, Logger: slog.New(slog.NewTextHandler(log, nil))}))
+	ctx, stop = context.WithTimeout(context.Background(), time.Minute)
+	t.Cleanup(func() { stop(); client.Close() })
+	return ctx, stop, client
+}
+
+func TestTheEntriesOfAGrownWindowDoNotWaitBehindASlowHandler(t *testing.T) {
+	const slow, count = 40, 50
+	var windows []uint32
+	var released []uint64
+	returned := make(chan struct{})
+	observe := func(request *pb.ConsumeRequest) {
+		select {
+		case <-returned:
+			return
+		default:
+		}
+		if window, ok := request.Message.(*pb.ConsumeRequest_MaxEntries); ok && len(released) == 0 {
+			windows = append(windows, window.MaxEntries)
+		}
+		for _, settlement := range request.GetSettle().GetSettlements() {
+			if settlement.Action == pb.SettleAction_SETTLE_ACTION_RELEASE {
+				if released = append(released, settlement.Token); settlement.Token == count {
+					close(returned)
+				}
+			}
+		}
+	}
+	node := &fakeNode{consume: func(call pb.DeliveryService_ConsumeServer) error { return deliver(call, count, observe) }}
+	ctx, stop, client := connectTo(t, testWriter{t}, node.start(t))
+	handler := func(_ context.Context, job millstream.Delivery) (*millstream.Batch, error) {
+		if job.Token == slow {
+			<-returned
+			stop()
+		}
+		return nil, nil
+	}
+	check(client.Consume(ctx, "s", "g", handler, millstream.ConsumeOptions{}))
+	<-returned
+	if len(windows) < 2 || windows[0] != 4 || windows[len(windows)-1] != 2 {
+		t.Errorf("the windows before the first release are %v", windows)
+	}
+	if !slices.Equal(released, []uint64{42, 43, 44, 45, 46, 47, 48, 49, 50}) {
+		t.Errorf("released: %v", released)
+	}
+}
