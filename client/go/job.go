@@ -178,9 +178,9 @@ func (w *worker) store(ctx context.Context, job *job, batch *Batch) (err error) 
 		end := w.client.traceEntries(ctx, "send", request)
 		defer func() { end(err) }()
 	}
-	for failures := 0; ; failures++ {
-		calls := w.client.calls
-		err = calls.callUnlessFull(w.lifetime, request, &pb.BatchResponse{}, calls.limitOf(w.lifetime, request))
+	// Later attempts are alone, so that a result without room does not get the calls of others refused.
+	for failures, send := 0, w.results.store; ; failures, send = failures+1, w.results.call {
+		err = send(request)
 		if !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown) {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -228,5 +229,30 @@ func TestDeliveriesAreReadListedAndSettled(t *testing.T) {
 	}
 	if _, err := client.ReadGroup(ctx, stream, "missing", "a", millstream.ReadGroupOptions{}); !errors.Is(err, millstream.ErrNotFound) {
 		t.Errorf("a missing group: %v", err)
+	}
+}
+
+func TestARefusedResultAmongManyFailsOnlyItsOwnDelivery(t *testing.T) {
+	const count = 200
+	ctx, client, stream := connect(t)
+	out, text := stream+":out", stream+":text"
+	jobs := millstream.NewBatch().SetString(text, "no stream", 0)
+	for n := range count {
+		jobs.Append(stream, millstream.Map{"to": map[bool]string{true: text, false: out}[n%50 == 7]})
+	}
+	must(client.Commit(ctx, jobs))
+	working, stop := context.WithCancel(ctx)
+	var started sync.WaitGroup
+	started.Add(count)
+	handler := func(_ context.Context, job millstream.Delivery) (*millstream.Batch, error) {
+		started.Done()
+		started.Wait()
+		stop()
+		return millstream.NewBatch().Append(job.Get("to"), millstream.Map{"job": job.ID.String()}), nil
+	}
+	check(client.Consume(working, stream, "g", handler, millstream.ConsumeOptions{Concurrency: count}))
+	info := must(client.GetPolicy(ctx, stream, "g"))
+	if stored := must(client.Info(ctx, out)).Length; stored != count-4 || info.Failed != 4 || info.InFlight+info.Ready > 0 {
+		t.Errorf("%d results are stored: %+v", stored, info)
 	}
 }

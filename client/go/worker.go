@@ -57,6 +57,7 @@ type worker struct {
 	lifetime context.Context
 	// It has an element when the state may have changed.
 	changed chan struct{}
+	results results
 
 	// It guards the rest, and the jobs. Only run, update, locked, later, wait, and the methods that block are called without it.
 	mu sync.Mutex
@@ -125,6 +126,10 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		running:     map[*job]bool{},
 		unconfirmed: map[uint64]*pb.Settlement{},
 		window:      window,
+	}
+	w.results.bytesMax = batchBytesMax
+	w.results.call = func(request *pb.BatchRequest) error {
+		return c.calls.callUnlessFull(lifetime, request, &pb.BatchResponse{}, c.calls.limitOf(lifetime, request))
 	}
 	defer context.AfterFunc(ctx, func() { w.update(w.stop) })()
 	defer context.AfterFunc(c.closing, func() { w.update(w.stopForClose) })()

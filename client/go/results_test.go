@@ -1,0 +1,77 @@
+// test.sh builds without a module, and so with the timers of older versions, which synctest refuses.
+//go:debug asynctimerchan=0
+
+package millstream
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"millstream/pb"
+)
+
+func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
+	entry, large := Map{"n": "1"}, Map{"n": strings.Repeat("x", 600)}
+	plain := func(name string) *Batch { return NewBatch().Append(name, entry) }
+	abc := []*Batch{plain("a"), plain("b"), plain("c")}
+	for name, c := range map[string]struct {
+		// The first one is in progress while the others arrive.
+		batches []*Batch
+		// The outcome of each call with the stream "c".
+		err error
+		// The streams of each call, sorted, and those of the results that have failed.
+		calls, failed string
+	}{
+		"success":            {abc, nil, "a bc", ""},
+		"a refusal":          {abc, ErrConflict, "a b bc c", "c"},
+		"a full stream":      {abc, ErrStreamFull, "a b bc c", "c"},
+		"an unknown outcome": {abc, ErrOutcomeUnknown, "a bc", "bc"},
+		"a lone refusal":     {abc[2:], ErrConflict, "c", "c"},
+		"the limit of bytes": {[]*Batch{plain("a"), NewBatch().Append("b", large), plain("c"), NewBatch().Append("d", large)}, nil, "a bc d", ""},
+		"conditions and trims": {[]*Batch{
+			plain("a"), plain("b"), plain("c").IfLastID("c", Start), NewBatch().Append("d", entry, IfKeyLastID(Start)),
+			NewBatch().Append("e", entry, MaxLength(1)), plain("f").DeleteKey("b"), plain("g").SetString("k", "v", 0),
+		}, nil, "a bg c d e f", ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var mu sync.Mutex
+			var calls []string
+			answer := make(chan struct{})
+			r := &results{bytesMax: 1000, call: func(request *pb.BatchRequest) error {
+				<-answer
+				streams := ""
+				for _, operation := range request.Operations {
+					streams += operation.GetAppend().GetStream()
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				if calls = append(calls, streams); strings.Contains(streams, "c") {
+					return c.err
+				}
+				return nil
+			}}
+			outcomes := make([]error, len(c.batches))
+			for i, batch := range c.batches {
+				go func() { outcomes[i] = r.store(batch.request()) }()
+				synctest.Wait()
+			}
+			close(answer)
+			synctest.Wait()
+			failed := ""
+			for i, err := range outcomes {
+				if err != nil && errors.Is(err, c.err) {
+					failed += c.batches[i].operations[0].GetAppend().Stream
+				} else if err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+			if slices.Sort(calls); strings.Join(calls, " ") != c.calls || failed != c.failed {
+				t.Errorf("%s: the calls are %v, and %q have failed", name, calls, failed)
+			}
+		})
+	}
+}
