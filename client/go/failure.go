@@ -41,6 +41,8 @@ type failure struct {
 	isTimeout bool
 	// The node has named its cluster, and expects the call again.
 	repeatsAtOnce bool
+	// A follower has named the leader, which gets the next attempt.
+	isRedirection bool
 	// What the last answer of a node says about the failed connections after it.
 	lastingCause string
 }

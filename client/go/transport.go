@@ -70,6 +70,8 @@ type attempt struct {
 	transport     *transport
 	authorization string
 	cluster       string
+	// A follower may refuse the call of Consume if the leader is among the endpoints.
+	seeksLeader bool
 }
 
 func (t *transport) nextAttempt() (attempt, error) {
@@ -90,7 +92,7 @@ func (t *transport) nextAttempt() (attempt, error) {
 		}
 		t.connections[t.current] = c
 	}
-	return attempt{c, t, t.authorization, t.cluster}, nil
+	return attempt{connection: c, transport: t, authorization: t.authorization, cluster: t.cluster}, nil
 }
 
 func (a attempt) withMetadata(ctx context.Context) context.Context {
@@ -98,6 +100,9 @@ func (a attempt) withMetadata(ctx context.Context) context.Context {
 	own := metadata.MD{"millstream-cluster": {a.cluster}}
 	if a.authorization != "" {
 		own.Set("authorization", a.authorization)
+	}
+	if a.seeksLeader {
+		own.Set("millstream-endpoints", strings.Join(a.transport.addresses, ","))
 	}
 	return metadata.NewOutgoingContext(ctx, own)
 }
@@ -167,6 +172,11 @@ func (a attempt) failed(ctx context.Context, err error, wasSent bool) *failure {
 			t.cluster = named
 		}
 		f.repeatsAtOnce = true
+		return f
+	}
+	if leader := f.metadata["leader_address"]; f.reason == "NOT_LEADER" && a.seeksLeader && slices.Contains(t.addresses, leader) {
+		// Also if it is avoided: during an election, every node has failed.
+		t.current, f.isRedirection = leader, true
 		return f
 	}
 	switch f.reason {

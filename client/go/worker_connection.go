@@ -22,6 +22,8 @@ func (w *worker) stayConnected(ctx context.Context) error {
 	firstDeadline, hasConnected := time.Now().Add(w.timeout), false
 	var reportedAt time.Time
 	var previous *failure
+	// After a redirection, any node may serve the next call: the leader may be unreachable, or two nodes may name each other.
+	seeksLeader, isRedirected := true, false
 	for failures := 0; ; failures++ {
 		attempt, err := w.client.transport.nextAttempt()
 		if err != nil {
@@ -31,6 +33,11 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if !hasConnected {
 			limit = time.Until(firstDeadline)
 		}
+		if isRedirected {
+			// If the leader is silent, time remains for a follower.
+			limit /= 2
+		}
+		attempt.seeksLeader = seeksLeader
 		hasStarted, f := w.serve(ctx, attempt, limit)
 		if w.forgetCall() || ctx.Err() != nil {
 			return nil
@@ -38,7 +45,12 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if f.repeatsAtOnce {
 			continue
 		}
+		if isRedirected = f.isRedirection; isRedirected {
+			seeksLeader = false
+			continue
+		}
 		if hasStarted {
+			seeksLeader = true
 			hasConnected, failures, previous, reportedAt = true, 0, nil, time.Time{}
 		}
 		if strings.Contains(f.message, "needs a policy with a lease") || refusalKinds[f.reason] == ErrNotFound {

@@ -6,14 +6,23 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"millstream"
 	"millstream/pb"
 )
+
+const hourMs = 3_600_000
+
+var started = &pb.ConsumeResponse{Message: &pb.ConsumeResponse_Started{Started: &pb.ConsumeStarted{LeaseMs: hourMs, HeartbeatMs: hourMs}}}
 
 // fakeNode lets a test decide when entries arrive, and see the messages of a worker.
 type fakeNode struct {
@@ -33,7 +42,6 @@ func (n *fakeNode) start(t *testing.T) (endpoint string) {
 
 // deliver serves a call with the entries 1-1 to 1-count, whose tokens are their numbers. They arrive together, whatever the window.
 func deliver(call pb.DeliveryService_ConsumeServer, count uint64, observe func(*pb.ConsumeRequest)) error {
-	const hourMs = 3_600_000
 	send := func(response *pb.ConsumeResponse) { _ = call.Send(response) }
 	entries := &pb.LeasedEntries{LeaseMs: hourMs}
 	for n := range count {
@@ -47,7 +55,7 @@ func deliver(call pb.DeliveryService_ConsumeServer, count uint64, observe func(*
 		observe(request)
 		switch {
 		case request.GetStart() != nil:
-			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Started{Started: &pb.ConsumeStarted{LeaseMs: hourMs, HeartbeatMs: hourMs}}})
+			send(started)
 			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Entries{Entries: entries}})
 		case request.GetDrain():
 			send(&pb.ConsumeResponse{Message: &pb.ConsumeResponse_Drained{Drained: true}})
@@ -107,5 +115,51 @@ func TestTheEntriesOfAGrownWindowDoNotWaitBehindASlowHandler(t *testing.T) {
 	}
 	if !slices.Equal(released, []uint64{42, 43, 44, 45, 46, 47, 48, 49, 50}) {
 		t.Errorf("released: %v", released)
+	}
+}
+
+func TestAWorkerMovesToTheLeaderUnlessThatFails(t *testing.T) {
+	for _, c := range []struct {
+		// What b does. The follower a names it as the leader.
+		behaviour string
+		// The node of each call, with a question mark if the call has named the endpoints.
+		calls   string
+		mayWarn bool
+	}{{"leads", "a? b", false}, {"names a", "a? b", false}, {"fails", "a? b a", true}, {"fails later", "a? b a? b", true}} {
+		calls, endpoints := make(chan string, 100), make([]string, 2)
+		nodes, hasFailed := []*fakeNode{{}, {}}, make(chan struct{}, 1)
+		ready := make(chan struct{})
+		for i, name := range []string{"a", "b"} {
+			nodes[i].consume = func(call pb.DeliveryService_ConsumeServer) error {
+				<-ready
+				named := metadata.ValueFromIncomingContext(call.Context(), "millstream-endpoints")
+				seeks := slices.Equal(named, []string{strings.Join(endpoints, ",")})
+				calls <- name + strings.Repeat("?", len(named))
+				switch {
+				case seeks && (name == "a" || c.behaviour == "names a"):
+					info := &errdetails.ErrorInfo{Domain: "millstream", Reason: "NOT_LEADER", Metadata: map[string]string{"leader_address": endpoints[1-i]}}
+					return must(status.New(codes.Unavailable, "not the leader").WithDetails(info)).Err()
+				case name == "b" && c.behaviour == "fails":
+					return status.Error(codes.Unavailable, "failed")
+				case name == "b" && c.behaviour == "fails later" && len(hasFailed) == 0:
+					hasFailed <- struct{}{}
+					return call.Send(started)
+				}
+				return deliver(call, 1, func(*pb.ConsumeRequest) {})
+			}
+			endpoints[i] = nodes[i].start(t)
+		}
+		close(ready)
+		var log strings.Builder
+		ctx, stop, client := connectTo(t, &log, endpoints...)
+		handler := func(context.Context, millstream.Delivery) (*millstream.Batch, error) { stop(); return nil, nil }
+		check(client.Consume(ctx, "s", "g", handler, millstream.ConsumeOptions{}))
+		var seen []string
+		for len(calls) > 0 {
+			seen = append(seen, <-calls)
+		}
+		if strings.Join(seen, " ") != c.calls || !c.mayWarn && log.Len() > 0 {
+			t.Errorf("b %s: the calls are %v, and the log has %q", c.behaviour, seen, &log)
+		}
 	}
 }
