@@ -13,11 +13,18 @@ import (
 	"millstream/pb"
 )
 
-const (
-	batchEntriesMax = 1000
-	// Well below the 1 MiB that nginx accepts by default. A larger entry is sent alone.
-	batchBytesMax = 512 << 10
-)
+const batchEntriesMax = 1000
+
+// batchBytesMax limits the operations that share a call with this time limit. A larger one is sent alone. Several calls in progress
+// would carry more, but a session does not order them: a later one could succeed while a failover or a full stream stops the first.
+func batchBytesMax(timeout time.Duration) int {
+	if timeout < defaultTimeout {
+		// Less than 5 s on a link of 1 Mbit/s.
+		return 512 << 10
+	}
+	// With the rest of the request, this is below the 1 MiB that nginx accepts by default.
+	return 1016 << 10
+}
 
 // ProducerOptions limit a producer. A value that is not positive stands for the default.
 type ProducerOptions struct {
@@ -187,8 +194,8 @@ func (p *Producer) sendAll() {
 func (p *Producer) nextBatch(limit int) []*PendingAppend {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	count, bytes := 1, p.queue[0].bytes
-	for count < min(limit, len(p.queue)) && bytes+p.queue[count].bytes <= batchBytesMax {
+	count, bytes, bytesMax := 1, p.queue[0].bytes, batchBytesMax(p.calls.timeout)
+	for count < min(limit, len(p.queue)) && bytes+p.queue[count].bytes <= bytesMax {
 		bytes += p.queue[count].bytes
 		count++
 	}

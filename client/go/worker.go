@@ -127,7 +127,7 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		unconfirmed: map[uint64]*pb.Settlement{},
 		window:      window,
 	}
-	w.results.bytesMax = batchBytesMax
+	w.results.bytesMax = batchBytesMax(w.timeout)
 	w.results.call = func(request *pb.BatchRequest) error {
 		return c.calls.callUnlessFull(lifetime, request, &pb.BatchResponse{}, c.calls.limitOf(lifetime, request))
 	}
