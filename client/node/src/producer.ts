@@ -7,15 +7,10 @@ import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueF
 import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, sizeOf } from './request-size.js';
 import { abortable, throwIfAborted, within } from './signals.js';
 import type { Tracing } from './tracing.js';
 import type { CallOptions, EntryId, Fields, IdempotencyKey } from './types.js';
-
-const BATCH_ENTRIES_MAX = 1000;
-/** With the rest of the request, half of the 1 MiB that nginx accepts by default. A larger entry is sent alone. */
-const BATCH_BYTES_MAX = 511 << 10;
-/** The tags and lengths of an encoded field, and those of an encoded operation. */
-const OVERHEAD_BYTES = 12;
 
 export interface ProducerOptions {
   /** The maximum number of entries without a result. Default: 100,000. */
@@ -54,16 +49,17 @@ export class Producer {
   readonly #producers: Producers;
   readonly #tracing?: Tracing;
   readonly #stream: string;
-  /** The size of an operation without its fields. */
-  readonly #operationBytes: number;
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   /** The entries without a result, beginning with those of the batch in progress. */
   readonly #queue: Queued[] = [];
   #bytes = 0;
-  /** The batch in progress. There is one whenever the queue is not empty. */
+  /**
+   * The batch in progress. There is one whenever the queue is not empty. A second one could overtake it, or be applied while this one is
+   * refused, because a session does not order its calls.
+   */
   #sending?: Promise<void>;
-  #batchEntries = BATCH_ENTRIES_MAX;
+  #batchEntries = BATCH_OPERATIONS_MAX;
   /** The batches that have met a full stream since an entry last had room. */
   #refusals = 0;
   #closed = false;
@@ -77,7 +73,6 @@ export class Producer {
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
     this.#stream = check.text('stream', stream);
-    this.#operationBytes = Buffer.byteLength(stream) + OVERHEAD_BYTES;
     this.#maxEntries = check.integer('maxEntries', maxEntries, 1);
     this.#maxBytes = check.integer('maxBytes', maxBytes, 1);
     // In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an abandoned
@@ -132,7 +127,7 @@ export class Producer {
     try {
       for await (const fields of entries) {
         const entry = this.#prepare(fields);
-        while (errors.length === 0 && (!this.#hasRoom(entry) || queued - stored >= 2 * BATCH_ENTRIES_MAX)) await this.#sending;
+        while (errors.length === 0 && (!this.#hasRoom(entry) || queued - stored >= 2 * BATCH_OPERATIONS_MAX)) await this.#sending;
         throwIfAborted(signal);
         if (errors.length > 0) break;
         last = this.#enqueue(entry).then(() => stored++, (error) => errors.push(error));
@@ -148,9 +143,7 @@ export class Producer {
   #prepare(fields: Fields, key?: IdempotencyKey): Prepared {
     const append = { stream: this.#stream, fields: toFields(fields), idempotency: optional(key, toIdempotency) };
     this.#tracing?.create(append);
-    const others = this.#operationBytes + (key ? Buffer.byteLength(key.producer + key.key) + OVERHEAD_BYTES : 0);
-    const bytes = append.fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, others);
-    return { operation: { operation: { case: 'append', value: append } }, bytes };
+    return { operation: { operation: { case: 'append', value: append } }, bytes: sizeOf(append) };
   }
 
   #hasRoom({ bytes }: Prepared): boolean {
@@ -189,7 +182,7 @@ export class Producer {
     if (outcomes.length > 0) this.#refusals = 0;
     const isFull = outcomes.length < batch.length;
     // A refused batch also takes space in the log, so the next one is only as large as what had room.
-    this.#batchEntries = isFull ? Math.max(1, outcomes.length) : Math.min(2 * this.#batchEntries, BATCH_ENTRIES_MAX);
+    this.#batchEntries = isFull ? Math.max(1, outcomes.length) : Math.min(2 * this.#batchEntries, BATCH_OPERATIONS_MAX);
     if (isFull) await this.#calls.transport.pause(fullPauseMs(this.#refusals++), undefined);
     this.#sending = this.#queue.length > 0 ? this.#sendNextBatch() : undefined;
     if (!this.#sending) this.#producers.busy.delete(this);

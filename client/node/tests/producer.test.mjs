@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import { ClosedError, InvalidArgumentError, QueueFullError } from 'millstream-client';
+import { Transport } from './node_modules/millstream-client/dist/transport.js';
 import { all, cli, numbered, scenario, upTo } from './support.mjs';
 
 // Only the server refuses this.
@@ -36,6 +37,17 @@ scenario('large entries are split into batches, and their buffer can be reused',
   const [producer, data] = [client.producer(stream), Buffer.alloc(400_000)];
   await Promise.all(upTo(12).map((n) => producer.append({ data: data.fill(n) })));
   assert.deepEqual((await all(client.range(stream))).map((entry) => entry.buffer('data')[0]), upTo(12));
+});
+
+scenario('a batch has almost 1 MiB', async ({ t, client, stream }) => {
+  const { mock } = t.mock.method(Transport.prototype, 'unary');
+  const manyFields = upTo(100).map((n) => [`${n}`, 'x'.repeat(200)]);
+  for (const fields of [{ body: 'x'.repeat(65_536) }, manyFields]) {
+    await client.producer(stream).appendAll(Array(60).fill(fields));
+    const largest = Math.max(...mock.calls.map((call) => call.arguments[2].length));
+    assert.ok(850_000 < largest && largest < (1 << 20) - 5, `${largest}`);
+    mock.resetCalls();
+  }
 });
 
 scenario('a refused entry fails alone', async ({ client, stream, numbers }) => {
