@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import { inspect } from 'node:util';
 import { isGeneratorFunction, isGeneratorObject, isNativeError } from 'node:util/types';
 import { create } from '@bufbuild/protobuf';
-import { Batch, IS_BATCH, type Operation } from './batch.js';
+import { Batch, IS_BATCH } from './batch.js';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { optional, toGroup } from './convert.js';
@@ -14,9 +14,9 @@ import {
   NotFoundError, OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
 import { fullPauseMs } from './failure.js';
-import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ConsumeStartSchema, SettleAction, type ConsumeStart, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
 import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
+import { lacksRoom, Results, type Result } from './results.js';
 import { onAbort, within } from './signals.js';
 import { Subscription, toSettlement, type Outcome } from './subscription.js';
 
@@ -34,6 +34,7 @@ const DELIVERY_GONE = 'the lease is lost, or the group was moved back; the entry
 export class Worker {
   readonly #start: ConsumeStart;
   readonly #subscription: Subscription;
+  readonly #results: Results;
   readonly #concurrency: number;
   readonly #graceMs: number;
   readonly #handlerTimeoutMs?: number;
@@ -77,6 +78,7 @@ export class Worker {
       extendsLeases: true,
       deleteConsumer: options.name === undefined,
     });
+    this.#results = new Results(calls, this.#start, this.#ended.signal);
     this.#subscription = new Subscription(calls.transport, this.#start, {
       delivered: (entries) => {
         if (this.#waiting.length === 0) this.#movedAt = performance.now();
@@ -283,26 +285,24 @@ export class Worker {
 
   /** Applies a batch together with the acknowledgement. The lease is extended meanwhile. */
   #commit(entry: LeasedEntry, delivery: Delivery, batch: Batch): Promise<void> {
-    const { stream, group, consumer } = this.#start;
-    const settlements = [toSettlement(entry, { action: SettleAction.ACK })];
-    // It is last, so that an error has the index that the operation has in the handler's batch.
-    const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
-    const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
-    const store = (sent: typeof request): Promise<void> => this.#store(entry, delivery, sent);
-    return this.calls.tracing ? this.calls.tracing.send('Batch', request, store) : store(request);
+    const ack = toSettlement(entry, { action: SettleAction.ACK });
+    const result = { operations: [...batch.operations], guards: [...batch.guards], ack };
+    const store = (traced: Result): Promise<void> => this.#store(entry, delivery, traced);
+    return this.calls.tracing ? this.calls.tracing.send('Batch', result, store) : store(result);
   }
 
-  async #store(entry: LeasedEntry, delivery: Delivery, request: Pick<Batch, 'operations' | 'guards'>): Promise<void> {
+  async #store(entry: LeasedEntry, delivery: Delivery, result: Result): Promise<void> {
     this.#committing.add(entry);
     this.#progressed();
     let [failures, isWaitReported] = [0, false];
     while (this.#subscription.holds(entry)) {
       try {
-        await this.calls.writeUnlessFull(BatchService.method.batch, request, { signal: this.#ended.signal });
+        // A result that has failed before would probably make the node refuse the others too.
+        await (failures === 0 ? this.#results.store(result) : this.#results.storeAlone(result));
         this.#subscription.forget(entry);
       } catch (error) {
         if (this.#ended.signal.aborted) break;
-        if (error instanceof StreamFullError || (error instanceof UnavailableError && error.reason === 'OVERLOADED')) {
+        if (lacksRoom(error)) {
           if (!isWaitReported) void this.#report(error, delivery);
           isWaitReported = true;
           // Unlike a failure or an expired lease, a release uses up no delivery.
