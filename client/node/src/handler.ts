@@ -31,7 +31,10 @@ export interface ConsumeOptions {
   handlerTimeoutMs?: number;
   /** The name of the consumer. The default is unique, contains the host name and the process id, and is deleted after a stop. */
   name?: string;
-  /** How many entries the worker holds, including those that wait for a handler: 1 to 10,000. Default: twice `concurrency`. */
+  /**
+   * How many entries the worker holds, including those that wait for a handler: 1 to 10,000. Default: twice `concurrency`, and while the
+   * handlers are fast, up to 16 times `concurrency` or 256, whichever is more.
+   */
   maxEntries?: number;
   /** The size of the entries that the worker holds. The last entry can exceed it. Default: 16 MiB. */
   maxBytes?: number;

@@ -72,6 +72,11 @@ export class Subscription {
     return [...this.#unconfirmed.values()].filter(({ action }) => action !== pb.SettleAction.RELEASE).length;
   }
 
+  /** Whether no node has confirmed a release yet. */
+  get isReleasing(): boolean {
+    return this.#unconfirmed.values().some(({ action }) => action === pb.SettleAction.RELEASE);
+  }
+
   /** Whether a node has accepted the call. */
   get isConnected(): boolean {
     return this.#call !== undefined;
@@ -164,7 +169,8 @@ export class Subscription {
     this.forget(entry);
     const settlement = toSettlement(entry, outcome);
     this.#unconfirmed.set(entry.token, settlement);
-    this.#call?.outbox.settle(settlement, lease.renewedAt);
+    // Other consumers wait for a released entry, so `prepare` must let no handler block its way.
+    this.#call?.outbox.settle(settlement, outcome.action === pb.SettleAction.RELEASE ? -Infinity : lease.renewedAt);
   }
 
   /** Processes the responses of one call until it ends. The first one must arrive before `deadline`. */

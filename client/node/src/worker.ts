@@ -19,11 +19,13 @@ import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './ha
 import { lacksRoom, Results, type Result } from './results.js';
 import { onAbort, within } from './signals.js';
 import { Subscription, toSettlement, type Outcome } from './subscription.js';
+import { Window, WINDOW_ENTRIES_MAX } from './window.js';
 
-const WINDOW_ENTRIES_MAX = 10_000;
 const REASON_LENGTH_MAX = 1024;
 /** After this time, handlers that never wait for I/O give way to the event loop, which sends results and extends leases. */
 const TURN_MS = 10;
+/** If an entry waits this long for a handler, those beyond the base of the window go to other consumers. */
+const WAIT_MS = 200;
 /** If all handlers are busy for this time, the entries that wait go to other consumers. */
 const STALL_MS = 2000;
 /** How a cluster that is not fully upgraded refuses a new operation in a batch. Every other entry would fail in the same way. */
@@ -35,11 +37,12 @@ export class Worker {
   readonly #start: ConsumeStart;
   readonly #subscription: Subscription;
   readonly #results: Results;
+  readonly #window: Window;
   readonly #concurrency: number;
   readonly #graceMs: number;
   readonly #handlerTimeoutMs?: number;
   readonly #onError: NonNullable<ConsumeOptions['onError']>;
-  readonly #waiting: LeasedEntry[] = [];
+  readonly #waiting: { entry: LeasedEntry; since: number }[] = [];
   readonly #running = new Map<LeasedEntry, Delivery>();
   /** Deliveries whose handler has returned a batch. They count against the concurrency, so that 1 keeps the results in order. */
   readonly #committing = new Set<LeasedEntry>();
@@ -51,7 +54,11 @@ export class Worker {
   #turnEnd?: number;
   /** When a handler has last started, or entries have begun to wait. */
   #movedAt = 0;
-  #stallTimer?: NodeJS.Timeout;
+  /** It limits the window after a slow handler, and is 0 while all handlers are stalled. */
+  #entriesMax = Infinity;
+  /** The window is closed until a node confirms the release of its surplus. Later entries would otherwise overtake the released ones. */
+  #isShrinking = false;
+  #waitTimer?: NodeJS.Timeout;
   /** Checks the condition that `run` waits for. */
   #progressed = (): void => {};
 
@@ -70,10 +77,11 @@ export class Worker {
     this.#concurrency = check.integer('concurrency', concurrency, 1, WINDOW_ENTRIES_MAX);
     this.#graceMs = check.integer('graceMs', graceMs, 0, check.TIMER_MS_MAX);
     this.#handlerTimeoutMs = optional(options.handlerTimeoutMs, (ms) => check.integer('handlerTimeoutMs', ms, 1, check.TIMER_MS_MAX));
+    this.#window = new Window(this.#concurrency, optional(maxEntries, (count) => check.integer('maxEntries', count, 1, WINDOW_ENTRIES_MAX)));
     this.#start = create(ConsumeStartSchema, {
       ...toGroup(stream, group),
       consumer: check.text('name', name),
-      maxEntries: check.integer('maxEntries', maxEntries ?? Math.min(2 * concurrency, WINDOW_ENTRIES_MAX), 1, WINDOW_ENTRIES_MAX),
+      maxEntries: this.#window.base,
       maxBytes: BigInt(check.integer('maxBytes', maxBytes, 1)),
       extendsLeases: true,
       deleteConsumer: options.name === undefined,
@@ -81,8 +89,10 @@ export class Worker {
     this.#results = new Results(calls, this.#start, this.#ended.signal);
     this.#subscription = new Subscription(calls.transport, this.#start, {
       delivered: (entries) => {
-        if (this.#waiting.length === 0) this.#movedAt = performance.now();
-        this.#waiting.push(...entries);
+        const [since, earlier] = [performance.now(), this.#waiting.length];
+        if (earlier === 0) this.#movedAt = since;
+        for (const entry of entries) this.#waiting.push({ entry, since });
+        if (this.#isShrinking) this.#releaseWaiting(earlier);
       },
       leaseLost: (entry) => this.#lose(entry, LEASE_LOST),
       cancelled: (entry) => {
@@ -127,7 +137,7 @@ export class Worker {
     } finally {
       unsubscribe();
       unsubscribeFromClient();
-      clearTimeout(this.#stallTimer);
+      clearTimeout(this.#waitTimer);
       this.#ended.abort();
       await connection;
     }
@@ -156,13 +166,13 @@ export class Worker {
     this.#subscription.settle(entry, { action: SettleAction.RELEASE });
   }
 
-  #releaseWaiting(): void {
-    for (const entry of this.#waiting.splice(0)) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+  #releaseWaiting(kept = 0): void {
+    for (const { entry } of this.#waiting.splice(kept)) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
   }
 
   #lose(entry: LeasedEntry, why: string): void {
     // The server refills the window, so lost entries would accumulate behind a handler that hangs.
-    const index = this.#waiting.indexOf(entry);
+    const index = this.#waiting.findIndex((waiting) => waiting.entry === entry);
     if (index >= 0) this.#waiting.splice(index, 1);
     this.#abandon(entry, why);
   }
@@ -183,16 +193,34 @@ export class Worker {
   /** Starts handlers for the entries that wait. */
   #continue(): void {
     if (this.#stopping) this.#releaseWaiting();
+    this.#adjustWindow();
     while (this.#waiting.length > 0 && !this.#isBusy) {
       const now = performance.now();
-      if (!this.#hasTimeInTurn(now) || !this.#subscription.prepare(this.#waiting[0]!, now)) break;
+      if (!this.#hasTimeInTurn(now) || !this.#subscription.prepare(this.#waiting[0]!.entry, now)) break;
       this.#movedAt = now;
-      void this.#process(this.#waiting.shift()!, now);
+      void this.#process(this.#waiting.shift()!.entry, now);
     }
-    if (this.#waiting.length > 0) {
-      this.#stallTimer ??= setTimeout(() => this.#checkStall(), Math.max(1, this.#movedAt + STALL_MS - performance.now()));
+    if (this.#waiting.length > 0 && !this.#waitTimer) {
+      const now = performance.now();
+      const leftMs = this.#waiting[0]!.since + WAIT_MS - now;
+      this.#waitTimer = setTimeout(() => this.#checkStall(), Math.max(1, Math.min(leftMs > 0 ? leftMs : WAIT_MS, this.#movedAt + STALL_MS - now)));
     }
     this.#progressed();
+  }
+
+  #adjustWindow(): void {
+    const window = this.#window;
+    this.#isShrinking &&= this.#subscription.isReleasing;
+    if (this.#waiting.length > 0 && performance.now() - this.#waiting[0]!.since >= WAIT_MS) {
+      window.reset();
+      // Running entries are left out, because the window of a new call does not count those of the last one.
+      if (window.base < this.#waiting.length) {
+        this.#isShrinking = true;
+        this.#subscription.resize(0);
+        this.#releaseWaiting(Math.max(0, window.base - this.#running.size - this.#committing.size));
+      }
+    }
+    this.#subscription.resize(this.#isShrinking ? 0 : Math.min(window.size, this.#entriesMax));
   }
 
   #hasTimeInTurn(now: number): boolean {
@@ -206,13 +234,14 @@ export class Worker {
   }
 
   #checkStall(): void {
-    this.#stallTimer = undefined;
+    this.#waitTimer = undefined;
     const now = performance.now();
     if (now - this.#movedAt >= STALL_MS) {
       this.#movedAt = now;
       if (this.#waiting.length > 0 && this.#isBusy && this.#subscription.isConnected) {
         // Otherwise the node would deliver the released entries to this worker again.
-        this.#subscription.resize(0);
+        this.#entriesMax = 0;
+        this.#adjustWindow();
         this.#releaseWaiting();
       }
     }
@@ -221,8 +250,9 @@ export class Worker {
 
   /** Gives the place of a delivery to the next one. Entries are fetched ahead only behind fast handlers. */
   #vacate(startedAt: number): void {
-    const { maxEntries } = this.#start;
-    this.#subscription.resize(performance.now() - startedAt < STALL_MS ? maxEntries : Math.min(maxEntries, this.#concurrency));
+    const ms = performance.now() - startedAt;
+    this.#window.record(ms);
+    this.#entriesMax = ms < STALL_MS ? Infinity : this.#concurrency;
     this.#continue();
   }
 
