@@ -122,6 +122,25 @@ class Processes(Case):
         self.assertIn("GRPC_ENABLE_FORK_SUPPORT is off", self.execute(program, GRPC_ENABLE_FORK_SUPPORT="0"))
         self.assertEqual(self.numbers(), [0, 2, 3, 4])
 
+    def test_a_fork_during_a_blocking_call_does_not_disturb_the_parent(self):
+        program = """
+            append(0)
+            entries = client.tail(stream, "0-0")
+            next(entries)
+            reader = threading.Thread(target=lambda: print(next(entries)["n"]))
+            reader.start()
+            while not any(it.watch.calls for it in list(client._inner._transport._connections.values())):
+                time.sleep(0.01)
+            # grpcio can hang in the child if a call begins at that moment.
+            time.sleep(0.2)
+            in_child(lambda: m.Client().append(stream + ":child", {"n": 0}))
+            append(1)
+            reader.join()
+        """
+        self.assertRegex(self.execute(program), "GRPC_ENABLE_FORK_SUPPORT is not 1\n1\n$")
+        self.client.delete_stream(self.stream)
+        self.assertEqual(self.execute(program, GRPC_ENABLE_FORK_SUPPORT="1"), "1\n")
+
     def test_a_handler_can_fork_if_grpcio_is_prepared(self):
         self.set_policy()
         self.assertEqual((self.execute(FORK_IN_HANDLER, GRPC_ENABLE_FORK_SUPPORT="1"), self.numbers()), ("", [0, 1, 2]))

@@ -1,4 +1,4 @@
-"""The blocking interface. It runs the asyncio classes in a background thread, and can be used from several threads."""
+"""The blocking interface. It runs the asyncio classes in background threads, and can be used from several threads."""
 
 import functools
 import inspect
@@ -13,6 +13,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from google.protobuf.message import Message
 
+from ._call_threads import call
 from ._calls import Response
 from ._client import AsyncClient
 from ._consumer import AsyncConsumer
@@ -35,7 +36,7 @@ def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, 
 
     @functools.wraps(method)
     def blocking(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return wait(method(self._inner, *args, **kwargs))
+        return call(method(self._inner, *args, **kwargs))
 
     return blocking
 
@@ -56,16 +57,19 @@ class Client:
 
     def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
         """See `AsyncClient.call`."""
-        return wait(self._inner.call(request, response_type, timeout=timeout))
+        return call(self._inner.call(request, response_type, timeout=timeout))
 
     def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = True) -> Iterator[Entry]:
         """See `AsyncClient.tail`. If another thread closes the client, the iterator raises ClosedError."""
-        entries, last_id = wait(self._inner._start_tail(stream, after, report_trims))
+        entries, last_id = call(self._inner._start_tail(stream, after, report_trims))
         while True:
             yield from entries
-            entries, last_id = wait(self._inner._continue_tail(stream, last_id, report_trims))
+            entries, last_id = call(self._inner._continue_tail(stream, last_id, report_trims))
 
-    close = _blocking(AsyncClient.close)
+    def close(self) -> None:
+        """See `AsyncClient.close`."""
+        wait(self._inner.close())
+
     append = _blocking(AsyncClient.append)
     append_once = _blocking(AsyncClient.append_once)
     set_idempotency_window = _blocking(AsyncClient.set_idempotency_window)

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from google.protobuf.message import Message
 
+from ._call_threads import on_loop
 from ._errors import (
     ClosedError,
     MillstreamError,
@@ -118,7 +119,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             pause = max(next(delays), failure.retry_delay)
             if not failure.retryable or time.monotonic() + pause >= deadline:
                 raise failure.error(maybe_applied) from None
-            await asyncio.sleep(pause)
+            await on_loop(asyncio.sleep(pause))
             # A stopped process or a blocked loop can extend the pause beyond the lifetime of a request key.
             if time.monotonic() >= deadline:
                 raise failure.error(maybe_applied) from None
@@ -163,7 +164,7 @@ class Calls:
             try:
                 return await self.call_unless_full(request, response_type, deadline - time.monotonic())
             except StreamFullError:
-                await asyncio.sleep(min(next(delays), last_start - time.monotonic()))
+                await on_loop(asyncio.sleep(min(next(delays), last_start - time.monotonic())))
                 if time.monotonic() >= last_start:
                     raise
 
@@ -211,20 +212,23 @@ class Calls:
     async def _usable_session(self, deadline: float) -> _Session:
         self._forget_inherited_session()
         # An exhausted session is not closed, because calls still use it. It expires on the server.
-        if self._session is None or self._session.is_exhausted():
-            began = time.monotonic()
-            try:
-                await asyncio.wait_for(self._opening.acquire(), deadline - began)
-            except asyncio.TimeoutError:
-                message = "the time limit passed while another call opened the session"
-                raise UnavailableError(self._transport.with_cause(message, began)) from None
-            try:
-                if self._session is None or self._session.is_exhausted():
-                    body = await _exchange(self._transport, session_service_pb2.OpenSessionRequest(), deadline, writes=False)
-                    self._session = _Session(session_service_pb2.OpenSessionResponse.FromString(body).session_id)
-            finally:
-                self._opening.release()
+        while self._session is None or self._session.is_exhausted():
+            await on_loop(self._open_session(deadline))
         return self._session
+
+    async def _open_session(self, deadline: float) -> None:
+        began = time.monotonic()
+        try:
+            await asyncio.wait_for(self._opening.acquire(), deadline - began)
+        except asyncio.TimeoutError:
+            message = "the time limit passed while another call opened the session"
+            raise UnavailableError(self._transport.with_cause(message, began)) from None
+        try:
+            if self._session is None or self._session.is_exhausted():
+                body = await _exchange(self._transport, session_service_pb2.OpenSessionRequest(), deadline, writes=False)
+                self._session = _Session(session_service_pb2.OpenSessionResponse.FromString(body).session_id)
+        finally:
+            self._opening.release()
 
     async def close(self, timeout: float) -> None:
         """Closes the session. If that fails, the session expires on the server."""

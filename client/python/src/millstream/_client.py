@@ -9,6 +9,7 @@ from typing import Any
 
 from . import _convert as convert
 from ._base import PAGE_ENTRIES_MAX
+from ._call_threads import on_loop
 from ._dead_letters import DeadLetterCalls
 from ._errors import AlreadyExistsError, TrimmedError, UnavailableError, encoding, invalid, is_interrupt
 from ._event_sourcing import EventSourcingCalls
@@ -259,7 +260,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
                     return entries, last_id
             except UnavailableError as error:
                 log.warning("reading %s again after: %s", stream, error)
-                await asyncio.sleep(next(delays))
+                await on_loop(asyncio.sleep(next(delays)))
 
     async def trim(self, stream: str, *, max_length: int | None = None, min_id: EntryId | str | None = None) -> int:
         """Deletes the oldest entries beyond `max_length`, or those before `min_id`, even unread ones. Returns their number."""

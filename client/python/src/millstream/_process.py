@@ -18,6 +18,7 @@ from ._errors import ClosedError
 
 # grpcio reads the variable only once, too.
 _FORK_SUPPORT = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower()
+_FORKS_DURING_CALLS = _FORK_SUPPORT in ("1", "true", "yes")
 # The default size of gevent's pool of threads, which the application needs for other work.
 _GEVENT_THREADS = 10
 
@@ -26,6 +27,14 @@ def uses_gevent() -> bool:
     """Returns True if gevent has replaced threads by greenlets."""
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+def needs_grpc_threads() -> bool:
+    """Returns True if only grpcio's own threads may wait for answers.
+
+    It can pause no others for a fork. Under gevent, each waiting call would occupy a thread of the application's pool.
+    """
+    return _FORKS_DURING_CALLS or uses_gevent()
 
 
 class Process:
@@ -42,7 +51,7 @@ class Process:
         """Returns the state for a process that has inherited this one."""
         if self._has_connected and _FORK_SUPPORT in ("0", "false", "no"):
             return Process("after a connection, and GRPC_ENABLE_FORK_SUPPORT is off")
-        if self._calls and _FORK_SUPPORT not in ("1", "true", "yes"):
+        if self._calls and not _FORKS_DURING_CALLS:
             return Process("during a call or while a consumer ran, and GRPC_ENABLE_FORK_SUPPORT is not 1")
         return Process(self._obstacle)
 

@@ -21,16 +21,42 @@ _Outcome = tuple[object, BaseException | None]
 # Python runs signal handlers only in the main thread, and a signal that another thread receives does not wake it.
 SIGNAL_CHECK_SECONDS = 0.25
 
+
+class BackgroundLoop(asyncio.SelectorEventLoop):
+    """Holds `turn` except while it waits for events. A thread that takes it may use the loop and all that belongs to it.
+
+    That does not wake the loop, so a timer that such a thread adds is noticed only after the next event.
+    """
+
+    def __init__(self, process_id: int) -> None:
+        self.turn = turn = threading.Lock()
+
+        # gevent replaces the base class, perhaps after this module was imported.
+        class Selector(selectors.DefaultSelector):
+            def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+                turn.release()
+                events = super().select(timeout)
+                # A greenlet survives a fork. The loop must not repeat the work of the parent in the child.
+                if os.getpid() != process_id:
+                    threading.Event().wait()
+                turn.acquire()
+                return events
+
+        super().__init__(Selector())
+        # The debug mode refuses other threads.
+        self.set_debug(False)
+
+
 # The key is the process id, because the child of a fork does not inherit the thread.
-_loops: dict[int, asyncio.AbstractEventLoop] = {}
+_loops: dict[int, BackgroundLoop] = {}
 
 
-def background_loop() -> asyncio.AbstractEventLoop:
+def background_loop() -> BackgroundLoop:
     """Returns the loop of this process, and starts it at the first call."""
     process_id = os.getpid()
     if process_id not in _loops:
         # A lock could be inherited while it is held, or be created before gevent patches the locks.
-        loop = asyncio.SelectorEventLoop(_selector(process_id))
+        loop = BackgroundLoop(process_id)
         if _loops.setdefault(process_id, loop) is loop:
             threading.Thread(target=_run, args=[loop], name="millstream-loop", daemon=True).start()
         else:
@@ -38,22 +64,10 @@ def background_loop() -> asyncio.AbstractEventLoop:
     return _loops[process_id]
 
 
-def _selector(process_id: int) -> selectors.BaseSelector:
-    # gevent replaces the base class, perhaps after this module was imported.
-    class Selector(selectors.DefaultSelector):
-        def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-            events = super().select(timeout)
-            # A greenlet survives a fork. The loop must not repeat the work of the parent in the child.
-            if os.getpid() != process_id:
-                threading.Event().wait()
-            return events
-
-    return Selector()
-
-
-def _run(loop: asyncio.AbstractEventLoop) -> None:
+def _run(loop: BackgroundLoop) -> None:
     if uses_gevent():
         _hide_from_other_greenlets(loop)
+    loop.turn.acquire()
     loop.run_forever()
 
 

@@ -16,6 +16,7 @@ from typing import Any
 
 import grpc
 
+from ._call_threads import Job, current_job
 from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
 from ._options import DEFAULT_TIMEOUT, Options, PasswordFromFile, Tls, read_text
@@ -36,6 +37,8 @@ _CHANNEL_OPTIONS = [
     ("grpc.enable_retries", 0),
     # The server limits the size of its responses.
     ("grpc.max_receive_message_length", -1),
+    # The thread that iterates over the responses of `unary_stream` reads them itself.
+    ("SingleThreadedUnaryStream", 1),
 ]
 # After this time beyond its deadline, grpcio is not expected to end a call any more.
 _OVERDUE_SECONDS = 1.0
@@ -83,6 +86,7 @@ class _Connection:
         self.address = address
         self.channel = open_channel()
         self.unary_method: Callable[[str], Any] = cache(self.channel.unary_unary)
+        self.unary_stream_method: Callable[[str], Any] = cache(self.channel.unary_stream)
         self.watch = Watch(self.channel, open_channel, self.close)
         # Why it was closed. gRPC reports only that its calls were cancelled.
         self.problem: str | None = None
@@ -92,6 +96,49 @@ class _Connection:
             self.problem = problem
             self.watch.close()
             self.channel.close()
+
+
+class _LoopAttempt:
+    """A unary call of an event loop. A thread of grpcio waits for its answer."""
+
+    def __init__(self, connection: _Connection, path: str, request: bytes, timeout: float, metadata: _Metadata) -> None:
+        loop, done = asyncio.get_running_loop(), asyncio.Event()
+
+        def on_end(call: Any) -> None:
+            connection.watch.ended(call)
+            _notify(loop, done.set)
+
+        self.call = connection.unary_method(path).future(request, timeout=timeout, metadata=metadata)
+        self.call.add_done_callback(on_end)
+        self.wait, self.stop_waiting, self.response = done.wait, done.set, self.call.result
+
+
+class _ThreadAttempt:
+    """A unary call of a call thread. grpcio cannot cancel a blocking unary call, so this reads a stream with one response."""
+
+    def __init__(
+        self, job: Job[Any], connection: _Connection, path: str, request: bytes, timeout: float, metadata: _Metadata
+    ) -> None:
+        self._job, self._watch = job, connection.watch
+        self._response = b""
+        self.call = connection.unary_stream_method(path)(request, timeout=timeout, metadata=metadata)
+        self.stop_waiting = job.stop_blocking
+
+    async def wait(self) -> None:
+        await self._job.block(self._read, self.call.cancel)
+
+    def _read(self) -> None:
+        with suppress(grpc.RpcError):
+            for response in self.call:
+                self._response = response
+        # grpcio frees a call only after all its events, and has no public way to read those that follow a cancellation.
+        with suppress(AttributeError):
+            while self.call._state.due:
+                self.call._consume_next_event()
+        self._watch.ended(self.call)
+
+    def response(self) -> bytes:
+        return self._response
 
 
 class Stream:
@@ -257,37 +304,35 @@ class Transport:
 
     async def unary(self, address: str, path: str, request: bytes, timeout: float) -> bytes:
         """Makes one attempt. Raises Failure."""
-        loop, done = asyncio.get_running_loop(), asyncio.Event()
+        loop, job = asyncio.get_running_loop(), current_job()
         connection, metadata = self._connection(address), self._metadata()
+        may_take_overtime = self._allows_overtime and (len(request) > _LARGE_REQUEST_BYTES or path.endswith(_PAGES))
+        began, limit = loop.time(), timeout + _OVERTIME_SECONDS if may_take_overtime else timeout
         overdue: asyncio.TimerHandle
-
-        def on_end(call: Any) -> None:
-            connection.watch.ended(call)
-            _notify(loop, done.set)
 
         def on_time_limit() -> None:
             nonlocal overdue
-            if not connection.watch.is_transferring() or loop.time() >= began + timeout + _OVERTIME_SECONDS:
+            if not connection.watch.is_transferring() or loop.time() >= began + limit:
                 call.cancel()
-                overdue = loop.call_later(_OVERDUE_SECONDS, done.set)
+                overdue = loop.call_later(_OVERDUE_SECONDS, attempt.stop_waiting)
             else:
                 overdue = loop.call_later(TICK_SECONDS, on_time_limit)
 
         with self._process.calling():
             connection.watch.begin(loop)
-            if self._allows_overtime and (len(request) > _LARGE_REQUEST_BYTES or path.endswith(_PAGES)):
-                began, limit = loop.time(), timeout + _OVERTIME_SECONDS
+            try:
+                arguments = connection, path, request, limit, metadata
+                attempt = _LoopAttempt(*arguments) if job is None else _ThreadAttempt(job, *arguments)
+            except BaseException:
+                connection.watch.end()
+                raise
+            call = attempt.call
+            if may_take_overtime:
                 overdue = loop.call_later(timeout, on_time_limit)
             else:
-                limit, overdue = timeout, loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
+                overdue = loop.call_later(timeout + _OVERDUE_SECONDS, attempt.stop_waiting)
             try:
-                call = connection.unary_method(path).future(request, timeout=limit, metadata=metadata)
-            except BaseException:
-                overdue.cancel()
-                raise
-            call.add_done_callback(on_end)
-            try:
-                await done.wait()
+                await attempt.wait()
                 # Closing a channel waits for its calls, so one whose call did not end is left open.
                 if not call.done() and self._connections.get(address) is connection:
                     keep(self._connections.pop(address))
@@ -297,7 +342,7 @@ class Transport:
                 connection.watch.end()
         if call.code() is not grpc.StatusCode.OK:
             raise self._failure(connection, metadata, call)
-        response: bytes = call.result()
+        response: bytes = attempt.response()
         return response
 
     def stream(self, address: str, path: str) -> Stream:

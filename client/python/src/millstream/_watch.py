@@ -42,7 +42,7 @@ def _check(channel: grpc.Channel) -> Any:
 
 
 class Watch:
-    """Watches one channel while it has calls. Any thread may call `heard` and `ended`, and the loop's thread calls the rest."""
+    """Watches one channel while it has calls. Any thread may call `heard` and `ended`, and the rest belongs to the loop."""
 
     def __init__(self, channel: grpc.Channel, open_channel: Callable[[], grpc.Channel], give_up: Callable[[str], None]) -> None:
         self.calls = 0
@@ -79,7 +79,8 @@ class Watch:
         self.calls += 1
         if self._loop is not loop:
             self._loop = loop
-            loop.call_later(TICK_SECONDS, self._tick, loop)
+            # This wakes the loop if a call thread has its turn. From then on, the ticks let it notice the timers of calls.
+            loop.call_soon_threadsafe(loop.call_later, TICK_SECONDS, self._tick, loop)
 
     def end(self) -> None:
         """Must follow each `begin`."""
