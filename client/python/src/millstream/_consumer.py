@@ -21,14 +21,16 @@ from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, retu
 from ._result import describe, problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
+from ._window import ENTRIES_MAX, Window
 from .v1 import delivery_service_pb2 as pb
 
 log = logging.getLogger("millstream")
 
 PATH = "/millstream.v1.DeliveryService/Consume"
-WINDOW_ENTRIES_MAX = 10_000
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
+# If an entry has waited this long for a handler, the window returns to its base, and the entries beyond that go to others.
+WAIT_SECONDS = 0.2
 # If no handler has started for this time, the entries that wait go to other consumers.
 STALL_SECONDS = 2.0
 # The pause between two reports of a consumer that cannot connect, and the longest one between two attempts.
@@ -73,8 +75,9 @@ class AsyncConsumer:
         """The group needs a policy with a lease, which `declare_queue` gives it. The default `name` is unique and contains the
         host name and process id. A consumer with such a name is deleted when it stops.
 
-        `concurrency` handlers run at a time. `max_entries` (by default twice that number) and `max_bytes` limit the entries that
-        the consumer holds, including those that wait for a handler. Handlers get `grace` seconds after `stop`.
+        `concurrency` handlers run at a time. `max_entries` and `max_bytes` limit the entries that the consumer holds, including
+        those that wait for a handler. By default it holds twice `concurrency`, and more while its handlers are fast.
+        Handlers get `grace` seconds after `stop`.
 
         After `handler_timeout` seconds, the delivery fails, its handler is cancelled, and another one takes its place.
         """
@@ -87,16 +90,18 @@ class AsyncConsumer:
         self._named_in = os.getpid() if name is None else None
         self._client, self._tracing = client, client._tracing
         self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
-        self._concurrency = convert.check_count("concurrency", concurrency, WINDOW_ENTRIES_MAX)
+        self._concurrency = convert.check_count("concurrency", concurrency, ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
         self._handler_timeout = None if handler_timeout is None else convert.check_seconds("handler_timeout", handler_timeout)
-        window = min(2 * concurrency, WINDOW_ENTRIES_MAX) if max_entries is None else max_entries
+        if max_entries is not None:
+            convert.check_count("max_entries", max_entries, ENTRIES_MAX)
+        self._window = Window(concurrency, max_entries)
         with encoding():
             self._start = pb.ConsumeStart(
                 stream=stream,
                 group=group,
                 consumer=self.name,
-                max_entries=convert.check_count("max_entries", window, WINDOW_ENTRIES_MAX),
+                max_entries=self._window.base,
                 max_bytes=convert.check_count("max_bytes", max_bytes, 2**63),
                 extends_leases=True,
                 delete_consumer=name is None,
@@ -107,17 +112,19 @@ class AsyncConsumer:
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
         self._changed = asyncio.Event()
-        self._waiting: deque[Delivery] = deque()
+        # With the times of their arrival.
+        self._waiting: deque[tuple[Delivery, float]] = deque()
         self._running: dict[asyncio.Task[None], Delivery] = {}
         # Handlers that were cancelled and have not ended. They take no place, and their results are ignored.
         self._abandoned: set[asyncio.Task[None]] = set()
         # Running handlers that only wait until their result is stored.
         self._returned: set[asyncio.Task[None]] = set()
-        # The most unsettled entries. It is lower than the full window while the handlers are slow.
-        self._window = self._full_window = window
+        # The most unsettled entries. It is lower than the window while the handlers are slow.
+        self._limit = self._window.size
         # When a handler has last started, or entries have begun to wait.
         self._progress_at = 0.0
         self._stall_check: asyncio.TimerHandle | None = None
+        self._wait_check: asyncio.TimerHandle | None = None
         self._next_report: asyncio.TimerHandle | None = None
         self._connection_problem = ""
         # The next three are indexed by token. The consumer extends the leases of the deliveries in `_held`.
@@ -330,8 +337,8 @@ class AsyncConsumer:
         self._call, self._lease = call, started.lease_ms / 1000
         self._end_reports()
         self._send_heartbeats(started.heartbeat_ms / 1000)
-        if self._window != self._full_window:
-            self._send(pb.ConsumeRequest(max_entries=self._window))
+        if self._limit != self._start.max_entries:
+            self._send(pb.ConsumeRequest(max_entries=self._limit))
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
         # The token makes a repeated settlement harmless.
@@ -348,20 +355,21 @@ class AsyncConsumer:
         self._call, self._drained = None, False
         self._unsent.clear()
         self._extending.clear()
-        for timer in (self._extension, self._heartbeat, self._stall_check):
+        for timer in (self._extension, self._heartbeat, self._stall_check, self._wait_check):
             if timer is not None:
                 timer.cancel()
-        self._heartbeat = self._stall_check = None
+        self._heartbeat = self._stall_check = self._wait_check = None
         # The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
         self._release_waiting()
         self._changed.set()
 
     def _accept(self, message: pb.LeasedEntries) -> None:
+        now = time.monotonic()
         if not self._waiting:
-            self._progress_at = time.monotonic()
+            self._progress_at = now
         for leased in message.entries:
             delivery = self._held[leased.token] = convert.from_delivery(leased)
-            self._waiting.append(delivery)
+            self._waiting.append((delivery, now))
         if self._stopping.is_set():
             self._release_waiting()
         self._set_lease(message.lease_ms / 1000)
@@ -394,7 +402,7 @@ class AsyncConsumer:
 
     def _start_handlers(self) -> None:
         while self._waiting and len(self._running) < self._concurrency and not self._stopping.is_set():
-            delivery = self._waiting.popleft()
+            delivery, _ = self._waiting.popleft()
             if delivery.token in self._held:
                 self._progress_at = time.monotonic()
                 task = self._loop.create_task(self._handle(delivery) if self._tracing is None else self._handle_in_span(delivery))
@@ -405,6 +413,29 @@ class AsyncConsumer:
                 self._settle(delivery, Action.RELEASE)
         if self._stall_check is None and self._waiting:
             self._check_stall()
+        if self._wait_check is None:
+            self._check_wait()
+
+    def _check_wait(self) -> None:
+        """Undoes the growth of the window if an entry waits too long."""
+        self._wait_check, base = None, self._window.base
+        # Entries of a larger window can also remain, or arrive, after it has shrunk.
+        exceeds_base = base < max(self._window.size, len(self._waiting))
+        if self._call is None or not self._waiting or self._window.is_fixed or not exceeds_base:
+            return
+        rest = self._waiting[0][1] + WAIT_SECONDS - time.monotonic()
+        if rest > 0:
+            self._wait_check = self._loop.call_later(rest, self._check_wait)
+            return
+        self._window.reset()
+        self._resize(min(self._limit, base))
+        places, waiting, self._waiting = base - len(self._running), self._waiting, deque()
+        for delivery, arrived_at in waiting:
+            # A lost entry takes no place at the node, which would at once deliver again what is released in its stead.
+            if len(self._waiting) < places and delivery.token in self._held:
+                self._waiting.append((delivery, arrived_at))
+            else:
+                self._settle(delivery, Action.RELEASE)
 
     def _check_stall(self) -> None:
         """Gives the entries that wait behind slow handlers to other consumers."""
@@ -419,11 +450,10 @@ class AsyncConsumer:
             self._resize(0)
             self._release_waiting()
 
-    def _resize(self, window: int) -> None:
-        if window != self._window:
-            self._window = window
-            if self._call is not None:
-                self._send(pb.ConsumeRequest(max_entries=window))
+    def _resize(self, limit: int) -> None:
+        if limit != self._limit:
+            self._limit = limit
+            self._send(pb.ConsumeRequest(max_entries=limit))
 
     def _handler_ended(self, started_at: float, task: asyncio.Task[None]) -> None:
         if self._running.pop(task, None) is None:
@@ -433,8 +463,9 @@ class AsyncConsumer:
 
     def _use_free_place(self, handler_seconds: float) -> None:
         self._changed.set()
-        full = self._full_window
-        self._resize(full if handler_seconds < STALL_SECONDS else min(full, self._concurrency))
+        self._window.record(handler_seconds)
+        size = self._window.size
+        self._resize(size if handler_seconds < STALL_SECONDS else min(size, self._concurrency))
         self._start_handlers()
 
     def _time_out(self, task: asyncio.Task[None], limit: float) -> None:
@@ -527,7 +558,7 @@ class AsyncConsumer:
 
     def _release_waiting(self) -> None:
         while self._waiting:
-            self._settle(self._waiting.popleft(), Action.RELEASE)
+            self._settle(self._waiting.popleft()[0], Action.RELEASE)
 
     def _extend_leases(self) -> None:
         """Extends all leases now, and again after a third of the lease."""
