@@ -189,6 +189,76 @@ class Results(Case):
                 self.fill(1)
         self.assertEqual((len(attempts), self.outputs(), self.info().failed), (3, [0], 0))
 
+    async def store_together(self, results, intercept=None):
+        """Lets handlers return these results at the same moment. Returns the number of results in each call."""
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.fill(len(results))
+        client, started, proceed, sizes = self.connect_async(), [], asyncio.Event(), []
+        call = client._calls.call_unless_full
+
+        async def count(request, *arguments):
+            sizes.append(sum(operation.HasField("settle") for operation in request.operations))
+            if intercept is not None:
+                await intercept(len(sizes), started)
+            await call(request, *arguments)
+
+        async def handle(delivery):
+            started.append(delivery)
+            if len(started) == len(results):
+                proceed.set()
+            await proceed.wait()
+            return results[int(delivery["n"])]
+
+        with mock.patch.object(client._calls, "call_unless_full", count):
+            async with self.consuming(handle, client, concurrency=len(results)):
+                pass
+        return sizes
+
+    def result(self, number, **fields):
+        return m.Batch().append(self.output, {"n": number, **fields})
+
+    async def test_results_share_calls_within_the_size_of_a_request(self):
+        sizes = await self.store_together([self.result(number, filler=bytes(200_000)) for number in range(12)])
+        self.assertEqual((sizes, sorted(self.outputs()), self.info().failed), ([5, 5, 2], list(range(12)), 0))
+
+    async def test_results_keep_their_own_outcomes_after_a_refusal(self):
+        async def cancel_the_last(call_number, deliveries):
+            if call_number == 1:
+                self.client.cancel(self.stream, [deliveries[-1].id])
+
+        results = [self.result(0), self.result(1).append("", {"n": 1}), self.result(2), self.result(3)]
+        self.assertEqual(await self.store_together(results, cancel_the_last), [4, 1, 1, 1, 1])
+        [letter] = self.client.dead_letters(self.dead)
+        self.assertEqual((sorted(self.outputs()), letter["n"]), ([0, 2], "1"))
+        self.assertIn("operations[1]", letter.reason)
+
+    async def test_a_result_that_waits_for_room_delays_no_other(self):
+        full = f"{self.stream}:full"
+        self.client.append(full, {"n": 0})
+        self.client.set_capacity(full, m.Capacity(max_length=1))
+        storing = asyncio.create_task(self.store_together([m.Batch().append(full, {"n": 1}), self.result(0)]))
+        await eventually(self.outputs)
+        self.client.set_capacity(full, None)
+        await storing
+        self.assertEqual((self.outputs(), len(self.client.range(full)), self.info().failed), ([0], 2, 0))
+
+    async def test_shared_results_with_an_unknown_outcome_are_repeated_together(self):
+        async def lose_the_first(call_number, _):
+            if call_number == 1:
+                raise m.OutcomeUnknownError("the request is lost")
+
+        self.assertEqual(await self.store_together([self.result(0), self.result(1)], lose_the_first), [2, 2])
+        self.assertEqual(sorted(self.outputs()), [0, 1])
+
+    async def test_results_with_conditions_go_alone(self):
+        events = f"{self.stream}:events"
+        self.client.set_key_field(events, "key")
+        guarded = self.result(0).if_last_id(self.dead + ":other", "0-0")
+        # In one call, the second would skip its condition as a duplicate, and store its other entry again.
+        twin = self.result(1).append(events, {"key": "a"}, if_key_last_id="0-0", producer="p", idempotency_key="k")
+        self.assertEqual(await self.store_together([guarded, twin, twin]), [1, 1, 1])
+        self.assertEqual((sorted(self.outputs()), self.info().failed), ([0, 1], 0))
+
     async def test_each_result_is_stored_once_when_the_leader_is_killed(self):
         self.set_policy(lease=3)
         self.fill(200)

@@ -39,6 +39,8 @@ Response = TypeVar("Response", bound=Message)
 
 # The server refuses a sequence that is this far ahead of the lowest unfinished one.
 SESSION_WINDOW = 4096
+# The most that operations may fill of a request. With the rest, it stays within the 1 MiB that nginx accepts by default.
+REQUEST_BYTES_MAX = 1023 << 10
 # A server that forgets each new session must not cause endless retries.
 SESSIONS_LOST_MAX = 3
 CLOSE_SECONDS = 1.0

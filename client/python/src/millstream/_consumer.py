@@ -19,6 +19,7 @@ from ._errors import AccessDeniedError, ClosedError, DecodeError, OutcomeUnknown
 from ._failure import Failure, needs_newer_nodes, pauses
 from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, returns_only_constants
 from ._result import describe, problem_of, store
+from ._sharing import SharedCalls
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
 from ._window import ENTRIES_MAX, Window
@@ -131,6 +132,7 @@ class AsyncConsumer:
         self._held: dict[int, Delivery] = {}
         self._unconfirmed: dict[int, Settlement] = {}
         self._storing: dict[int, asyncio.Task[None]] = {}
+        self._shared_calls = SharedCalls(client)
         self._lease = 0.0
         self._extension: asyncio.TimerHandle | None = None
         # The state of the current call. `_call` is set from `started` on.
@@ -187,7 +189,7 @@ class AsyncConsumer:
             try:
                 await self._close(connection)
             finally:
-                tasks = [connection, stopping, *self._storing.values()]
+                tasks = [connection, stopping, *self._storing.values(), *self._shared_calls.tasks]
                 for task in tasks:
                     task.cancel()
                 await asyncio.gather(*tasks, return_exceptions=True)
@@ -538,7 +540,7 @@ class AsyncConsumer:
 
     async def _store(self, delivery: Delivery, result: Batch) -> None:
         try:
-            if action := await store(self._client, self._start, delivery, result, self._stopping):
+            if action := await store(self._shared_calls, self._start, delivery, result, self._stopping):
                 self._settle(delivery, action)
         except UnavailableError:
             # Unlike a failure or an expired lease, this uses up no delivery.

@@ -7,11 +7,11 @@ from contextlib import nullcontext
 
 from . import _convert as convert
 from ._batch import Batch
-from ._client import AsyncClient
 from ._errors import AlreadyExistsError, ConflictError, OutcomeUnknownError, Reason, UnavailableError, invalid
 from ._failure import pauses
+from ._sharing import SharedCalls
 from ._types import Action, Delivery, Settlement
-from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
+from .v1.batch_service_pb2 import BatchOperation, BatchRequest
 from .v1.delivery_service_pb2 import ConsumeStart, SettleRequest
 
 log = logging.getLogger("millstream")
@@ -38,7 +38,7 @@ def problem_of(value: object) -> str | None:
 
 
 async def store(
-    client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Batch, stopping: asyncio.Event
+    calls: SharedCalls, start: ConsumeStart, delivery: Delivery, result: Batch, stopping: asyncio.Event
 ) -> Action | None:
     """Retries until the result is stored or the consumer has lost the delivery. Returns the settlement that is still needed.
 
@@ -51,15 +51,16 @@ async def store(
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
     # The settlement is last, so that an error has the index that the operation has in the result.
     request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
-    with nullcontext() if client._tracing is None else client._tracing.produce("send", request):
-        return await _repeat(client, request, describe(start, delivery), stopping)
+    tracing = calls.client._tracing
+    with nullcontext() if tracing is None else tracing.produce("send", request):
+        return await _repeat(calls, request, describe(start, delivery), stopping)
 
 
-async def _repeat(client: AsyncClient, request: BatchRequest, entry: str, stopping: asyncio.Event) -> Action | None:
-    has_warned, delays = False, pauses()
+async def _repeat(calls: SharedCalls, request: BatchRequest, entry: str, stopping: asyncio.Event) -> Action | None:
+    has_warned, delays, send = False, pauses(), calls.send
     while True:
         try:
-            await client._calls.call_unless_full(request, BatchResponse, client.options.timeout)
+            await send(request)
             return None
         except AlreadyExistsError as duplicate:
             if "first_id" not in duplicate.metadata:
@@ -82,4 +83,6 @@ async def _repeat(client: AsyncClient, request: BatchRequest, entry: str, stoppi
             elif not has_warned:
                 log.warning("the result of %s waits: %s", entry, error)
                 has_warned = True
+        # A result that finds no room would have the node refuse others with it.
+        send = calls.send_alone
         await asyncio.sleep(next(delays))
