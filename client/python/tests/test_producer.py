@@ -125,8 +125,13 @@ class Producer(Case):
         self.assertEqual([type(outcome) for outcome in outcomes], [m.EntryId, m.InvalidArgumentError] * 2 + [m.EntryId])
         self.assertEqual(self.numbers(), [0, 1, 2])
 
-    async def test_large_entries_are_split_into_batches(self):
-        async with m.AsyncProducer(self.connect_async(), self.stream) as producer:
-            for number in range(12):
-                (await producer.send({"n": str(number), "filler": bytes(400_000)})).cancel()
-        self.assertEqual(self.numbers(), list(range(12)))
+    async def test_batches_are_just_small_enough_for_nginx(self):
+        client = self.connect_async()
+        with mock.patch.object(client._transport, "unary", wraps=client._transport.unary) as unary:
+            async with m.AsyncProducer(client, self.stream) as producer:
+                for number in range(1500):
+                    (await producer.send({"n": number, "filler": bytes(1000)})).cancel()
+        self.assertEqual(self.numbers(), list(range(1500)))
+        largest = max(len(call.args[2]) for call in unary.call_args_list)
+        # gRPC puts five bytes before a message.
+        self.assertTrue((1 << 20) - 4096 < largest <= (1 << 20) - 5, largest)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from . import _convert as convert
-from ._calls import ANSWER_SECONDS, Calls
+from ._calls import ANSWER_SECONDS, REQUEST_BYTES_MAX, Calls
 from ._client import AsyncClient
 from ._errors import (
     ClosedError,
@@ -37,8 +37,6 @@ from .v1 import stream_service_pb2 as streams
 log = logging.getLogger("millstream")
 
 BATCH_ENTRIES_MAX = 1_000
-# Well below the 1 MiB that nginx accepts by default. A larger entry is sent alone.
-BATCH_BYTES_MAX = 512 << 10
 
 _Result = EntryFuture | asyncio.Future[EntryId]
 
@@ -266,6 +264,7 @@ class AsyncProducer:
         await self._progress.wait()
 
     async def _send_all(self) -> None:
+        """Sends one batch at a time. A session does not order concurrent calls, so a retry or a full stream would mix them."""
         limit, delays, has_warned = BATCH_ENTRIES_MAX, pauses(), False
         while self._queue:
             batch, before = self._next_batch(limit), self._finished
@@ -299,7 +298,7 @@ class AsyncProducer:
         for index in range(min(limit, len(self._queue))):
             queued = self._queue[index]
             size += len(queued.request)
-            if batch and size > BATCH_BYTES_MAX:
+            if batch and size > REQUEST_BYTES_MAX:
                 break
             batch.append(queued)
         return batch
