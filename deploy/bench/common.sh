@@ -40,6 +40,12 @@ build_with_load() {
   MILLSTREAM_NO_BUILD=1 servers_build
 }
 
+# Sets `slow_disk` to the library of slow_disk.c, for LD_PRELOAD.
+build_slow_disk() {
+  slow_disk=$SERVERS_DIR/.slow_disk.so
+  cc -O2 -shared -fPIC -o "$slow_disk" "$CLUSTER_ROOT/deploy/bench/slow_disk.c"
+}
+
 # Waits for a leader of the nodes that were started last, and prints its index in SERVERS_RESP_PORTS.
 leader_index() {
   local waited i

@@ -219,13 +219,13 @@ compare_loads() {
 syncs_cell() { grouped "$(median "${p50[$1]}") / ${1#*,}" 2; }
 
 compare_slow_disk() {
-  local systems=(redis "${builds[@]}") library=$SERVERS_DIR/.slow_disk.so round system test micros load
-  cc -O2 -shared -fPIC -o "$library" "$here/slow_disk.c"
+  local systems=(redis "${builds[@]}") round system test micros load
+  build_slow_disk
   for ((round = 0; round < rounds; round++)); do
     for system in "${systems[@]}"; do
       for test in 2000:xadd 20000:xadd-pauses; do
         IFS=: read -r micros load <<<"$test"
-        LD_PRELOAD=$library SYNC_MICROS=$micros "start_$system"
+        LD_PRELOAD=$slow_disk SYNC_MICROS=$micros "start_$system"
         measure "$system,$micros" "$load" 9
         remove_system
       done

@@ -1,4 +1,4 @@
-// What queue.mjs and queue_parts.mjs share: payloads, the use of CPU and disk by servers, and the longest wait of another client.
+// What the programs for Node.js share: payloads, the use of CPU and disk by servers, and the longest wait of another client.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -73,6 +73,17 @@ export function meter(pids) {
     const { micros, bytes } = read();
     return { micros: micros - before.micros, bytes: bytes - before.bytes };
   };
+}
+
+/** Formats a rate, and the µs of CPU time per entry. @param {{ rate: number, client: number, servers: number }} costs */
+export function costCell({ rate, client, servers }) {
+  const text = (/** @type {number} */ value) => value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 });
+  return `${text(rate)} (${text(client)}, ${text(servers)})`;
+}
+
+/** The lower one if their count is even. @param {number[]} numbers */
+export function median(numbers) {
+  return numbers.toSorted((a, b) => a - b)[(numbers.length - 1) >> 1];
 }
 
 /**

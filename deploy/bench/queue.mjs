@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { hostAndPort, meter, payload, pipelined, startProbe, tenants } from './meters.mjs';
+import { hostAndPort, median, meter, payload, pipelined, startProbe, tenants } from './meters.mjs';
 
 const NAME = 'jobs';
 const TENANTS = 1000;
@@ -172,7 +172,7 @@ async function measureHighestRate(queue) {
   attached?.kill('SIGINT');
   await Promise.all([stopProducer(), detached]);
   assert(jobs > 0, 'no job was finished');
-  const rate = rates.sort((a, b) => a - b)[(rounds - 1) >> 1];
+  const rate = median(rates);
   return { rate, costs: [...used.map(({ micros }) => micros / jobs), ...used.map(({ bytes }) => bytes / jobs / JOB_BYTES)] };
 }
 

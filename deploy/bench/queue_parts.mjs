@@ -1,7 +1,7 @@
 // The loads of queue.sh that show one cost each: `node queue_parts.mjs LOAD SECONDS ROUNDS ADDRESS PID`. Prints a row of the table.
 import assert from 'node:assert/strict';
 import { Redis } from 'ioredis';
-import { hostAndPort, meter, payload, pipelined, startProbe, tenants } from './meters.mjs';
+import { hostAndPort, median, meter, payload, pipelined, startProbe, tenants } from './meters.mjs';
 
 const TENANTS = 1000;
 const BACKLOG = 200_000;
@@ -30,7 +30,7 @@ async function compare(streams, work) {
       console.error(`${stream}: ${operations} operations, ${costs[index][round].toFixed(1)} µs each`);
     }
   }
-  const [first, second] = costs.map((list) => list.sort((a, b) => a - b)[(list.length - 1) >> 1]);
+  const [first, second] = costs.map(median);
   return `${(first / second).toFixed(2)} (${first.toFixed(1)} and ${second.toFixed(1)} µs)`;
 }
 

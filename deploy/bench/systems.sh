@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# Starts and stops the systems that compare.sh measures. Only one system runs at a time, so SERVERS_PIDS has its processes.
+# Starts and stops the systems that compare.sh and queue.sh measure. Only one system runs at a time, so SERVERS_PIDS has its processes.
 #
 # Each start_ function sets `leader` to the address for writes, `leader_pid` to that server's process, and `append` to the load of
 # millstream-bench-load that appends. With several servers, it also sets `survivor` to the address of another one.
@@ -124,6 +124,39 @@ start_etcd() {
   for i in 0 1 2; do servers_await "${clients[i]##*:}" "${SERVERS_PIDS[i]}" "$SERVERS_DIR/etcd-$i.log"; done
   await "no member of etcd leads" find_etcd_leader
   append=etcd
+}
+
+# It has no load in millstream-bench-load, and any node can lead a queue. So this sets only `leader`, to the first node, and `pids`.
+start_rabbitmq() {
+  local i clients=() peers=() folder=$SERVERS_DIR/rabbitmq deadline=$((SECONDS + 60))
+  pick_addresses
+  # Erlang would start its name server as a daemon, which listens on all interfaces and outlives the benchmark.
+  servers_pick_port
+  spawn epmd epmd -address "$SERVERS_HOST" -port "$SERVERS_PORT"
+  servers_await "$SERVERS_PORT" "$!" "$SERVERS_DIR/epmd.log"
+  # With RABBITMQ_ALLOW_INPUT, the start script replaces itself with the server.
+  local in_erlang=(env "HOME=$folder" "ERL_EPMD_PORT=$SERVERS_PORT" RABBITMQ_ALLOW_INPUT=1 LC_ALL=C.UTF-8
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput "ERL_AFLAGS=-start_epmd false -kernel inet_dist_use_interface {${SERVERS_HOST//./,}}")
+  mkdir "$folder"
+  (umask 277 && head -c 15 /dev/urandom | base32 >"$folder/.erlang.cookie")
+  leader=${clients[0]} pids=()
+  for i in 0 1 2; do
+    cat >"$folder/$i.conf" <<TEXT
+listeners.tcp.default = ${clients[i]}
+cluster_formation.peer_discovery_backend = classic_config
+cluster_formation.classic_config.nodes.0 = n0@localhost
+cluster_formation.classic_config.nodes.1 = n1@localhost
+cluster_formation.classic_config.nodes.2 = n2@localhost
+TEXT
+    spawn "rabbitmq-$i" "${in_erlang[@]}" "RABBITMQ_NODENAME=n$i@localhost" "RABBITMQ_DIST_PORT=${peers[i]##*:}" \
+      "RABBITMQ_CONFIG_FILE=$folder/$i.conf" "RABBITMQ_MNESIA_BASE=$folder/data" "RABBITMQ_LOG_BASE=$folder" \
+      "RABBITMQ_ENABLED_PLUGINS_FILE=$folder/plugins" rabbitmq-server
+    pids+=("$!")
+  done
+  # On a busy machine, the start takes longer than servers_await waits.
+  while ((SECONDS < deadline)) && kill -0 "${pids[0]}" && ! servers_listens "${leader##*:}"; do sleep 0.5; done
+  for i in 0 1 2; do servers_await "${clients[i]##*:}" "${pids[i]}" "$SERVERS_DIR/rabbitmq-$i.log"; done
+  "${in_erlang[@]}" rabbitmqctl --quiet --node n0@localhost await_online_nodes 3 --timeout 30 </dev/null >&2
 }
 
 # Kills the servers and deletes their data. The sync keeps the work of that deletion out of the next measurement.
