@@ -226,3 +226,28 @@ async fn a_missing_group_or_lease_recommends_a_declaration() {
         assert!(error.to_string().contains("client.declare_queue("), "{error}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_window_grows_for_fast_handlers_and_its_entries_do_not_wait_behind_a_slow_one() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"; 1_000]);
+    let handler = async |delivery: Delivery| if delivery.token == 600 { succeed_after(LEASE).await } else { Ok(()) };
+    let released = || cluster.consume_messages().iter().filter(|message| message.starts_with("Release")).count();
+    let shutdown = async {
+        sleep(MOMENT).await;
+        assert_eq!((cluster.windows(), released()), (vec![2, 4, 8, 16, 32, 64, 128, 256], 0));
+        sleep(2 * MOMENT).await;
+        assert_eq!((cluster.windows().pop(), released()), (Some(1), 255));
+    };
+    let totals = consumer(&cluster.client(&["a:1"])).run_until(shutdown, handler).await;
+    assert_eq!(counts(totals), [600, 0, 0, 255, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chosen_window_changes_only_if_no_handler_starts() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"; 100]);
+    let handler = async |delivery: Delivery| if delivery.token == 50 { succeed_after(LEASE).await } else { Ok(()) };
+    let totals = consumer(&cluster.client(&["a:1"])).prefetch(2).run_until(sleep(2 * LEASE), handler).await;
+    assert_eq!((counts(totals), cluster.windows()), ([98, 0, 0, 2, 0, 0], vec![0, 1, 3]));
+}

@@ -16,10 +16,8 @@ use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals, Observer, Repo
 use super::handler::{Handler, handle};
 use super::leases::{Key, Leases};
 use super::link::{Link, protocol_error};
+use super::window::{STALL, WAIT_MAX, Window};
 use crate::{Client, Error, ErrorReason, SettleAction};
-
-/// If no handler has started for this time, the entries that wait go to other consumers.
-const STALL: Duration = Duration::from_secs(2);
 
 /// The settings of a consumer.
 #[derive(Clone)]
@@ -55,8 +53,7 @@ struct Driver<'a> {
     running: JoinSet<Ended>,
     /// When a handler has last started.
     started: Instant,
-    /// The most unsettled entries. It is lower than in the settings while the handlers are slow.
-    max_entries: u32,
+    window: Window,
     reporter: Reporter,
     /// Why the last call has failed, unless another one has started since.
     last_error: Option<Error>,
@@ -72,6 +69,7 @@ struct Driver<'a> {
 /// Boxed like [`Client::call_any`].
 pub(super) fn run(
     settings: Settings,
+    window: Window,
     handler: Handler,
     shutdown: BoxFuture<'_, ()>,
 ) -> BoxFuture<'_, Result<ConsumerTotals, ConsumerError>> {
@@ -84,7 +82,7 @@ pub(super) fn run(
             totals: ConsumerTotals::default(),
         },
         start,
-        max_entries: settings.start.max_entries,
+        window,
         started: Instant::now(),
         grace_deadline: None,
         last_error: None,
@@ -143,7 +141,7 @@ impl Driver<'_> {
         let deadlines = [
             self.leases.next_check(),
             self.link.next_heartbeat(),
-            self.stall_deadline(),
+            self.next_shrink().map(|(deadline, _)| deadline),
             self.confirmation_deadline,
             self.grace_deadline.filter(|_| !self.running.is_empty()),
             self.shutdown_deadline,
@@ -216,18 +214,16 @@ impl Driver<'_> {
 
     fn finish_handler(&mut self, (key, action, started): Ended, now: Instant) {
         self.leases.finish(key, action);
-        self.max_entries = match now.duration_since(started) < STALL {
-            true => self.start.max_entries,
-            false => self.max_entries.max(self.settings.concurrency),
-        };
+        self.window.record(now.duration_since(started));
     }
 
-    /// When the entries that wait are released, because all handlers are slow or hang.
-    fn stall_deadline(&self) -> Option<Instant> {
-        if !self.link.is_open() {
-            return None;
-        }
-        Some(self.leases.waits_since()?.max(self.started) + STALL)
+    /// When the window shrinks because entries wait behind slow handlers, and its size then.
+    fn next_shrink(&self) -> Option<(Instant, u32)> {
+        let since = self.leases.waits_since().filter(|_| self.link.is_open())?;
+        let (size, base) = (self.window.size(), self.window.base());
+        // Entries of a larger window can arrive after it has shrunk.
+        let has_grown = base < size || (base as usize) < self.leases.waiting();
+        Some(if has_grown { (since + WAIT_MAX, size.min(base)) } else { (since.max(self.started) + STALL, 0) })
     }
 
     /// Collects the results of handlers, and starts handlers for the deliveries that wait.
@@ -244,7 +240,7 @@ impl Driver<'_> {
                 self.running.detach_all();
                 self.leases.release_all();
             }
-            return self.leases.release_waiting();
+            return self.leases.release_waiting(0);
         }
         while self.running.len() < self.settings.concurrency as usize
             && let Some((key, delivery)) = self.leases.next_waiting(now)
@@ -253,9 +249,9 @@ impl Driver<'_> {
             self.running.spawn(async move { (key, handle(handler, delivery, timeout).await, now) });
             self.started = now;
         }
-        if self.stall_deadline().is_some_and(|deadline| deadline <= now) {
-            self.max_entries = 0;
-            self.leases.release_waiting();
+        if let Some((_, size)) = self.next_shrink().filter(|(deadline, _)| *deadline <= now) {
+            self.window.resize(size);
+            self.leases.release_waiting((size as usize).saturating_sub(self.running.len()));
         }
     }
 
@@ -263,7 +259,7 @@ impl Driver<'_> {
         self.leases.extend_due(now);
         self.link.send_heartbeat(now);
         // Before the releases, or the node would deliver those entries to this consumer again.
-        self.link.resize(self.max_entries);
+        self.link.resize(self.window.size());
         if self.shutdown.is_none() {
             self.link.drain();
         }

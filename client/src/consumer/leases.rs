@@ -107,8 +107,14 @@ impl Leases {
         }
     }
 
-    pub(super) fn release_waiting(&mut self) {
-        while let Some((key, _)) = self.waiting.pop_front() {
+    /// Number of deliveries that wait for a handler.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Releases the deliveries that wait, except for the `kept` oldest ones.
+    pub(super) fn release_waiting(&mut self, kept: usize) {
+        for (key, _) in self.waiting.split_off(kept.min(self.waiting.len())) {
             self.finish(key, SettleAction::Release);
         }
     }
@@ -227,7 +233,7 @@ impl Leases {
             self.unsent.push_front(Settlement { is_repeated: true, ..settlement });
         }
         // The window of the next call does not count these entries, so they would accumulate with each failure.
-        self.release_waiting();
+        self.release_waiting(0);
     }
 
     /// No call will extend the leases any more.

@@ -11,10 +11,8 @@ use millstream_proto::v1 as pb;
 use super::driver::{self, Settings};
 use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals};
 use super::handler::{Delivery, Failure, Handler};
+use super::window::Window;
 use crate::Client;
-
-/// The server's limit for the unsettled entries of a call.
-const WINDOW_MAX: u32 = 10_000;
 
 /// Runs a handler for each entry of a group. The group needs a [`Policy`](crate::Policy) with a lease, which
 /// [`Client::declare_queue`] gives it.
@@ -41,7 +39,7 @@ const WINDOW_MAX: u32 = 10_000;
 #[derive(Clone)]
 pub struct Consumer {
     settings: Settings,
-    prefetch: u32,
+    prefetch: Option<u32>,
 }
 
 impl Consumer {
@@ -62,7 +60,7 @@ impl Consumer {
             grace: None,
             observer: None,
         };
-        Self { settings, prefetch: 0 }
+        Self { settings, prefetch: None }
     }
 
     /// Runs up to this many handlers at the same time, each as a task: 1 to 10,000. Default: 1.
@@ -73,9 +71,12 @@ impl Consumer {
 
     /// Takes up to this many further entries, which wait for a handler; at most 10,000 together with the concurrency.
     /// Short handlers are then faster, but a crash counts as a failed delivery of each. If no handler starts for 2 s, the
-    /// consumer releases these entries, and prefetches again after a handler has taken less time. Default: 0.
+    /// consumer releases these entries, and prefetches again after a handler has taken less time.
+    ///
+    /// Default: none at first. While the handlers are fast, the consumer holds up to 256 entries, or eight for each handler if that is
+    /// more. It releases the prefetched ones when one has waited for 200 ms.
     pub fn prefetch(mut self, entries: u32) -> Self {
-        self.prefetch = entries;
+        self.prefetch = Some(entries);
         self
     }
 
@@ -142,14 +143,12 @@ impl Consumer {
         F: Future<Output = Result<(), Failure>> + Send + 'static,
     {
         let mut settings = self.settings.clone();
-        settings.start.max_entries = settings.concurrency.saturating_add(self.prefetch);
-        if settings.concurrency == 0 || WINDOW_MAX < settings.start.max_entries {
-            return Err(ConsumerError::InvalidConcurrency);
-        }
+        let window = Window::new(settings.concurrency, self.prefetch).ok_or(ConsumerError::InvalidConcurrency)?;
+        settings.start.max_entries = window.size();
         let handler: Handler = Arc::new(move |delivery| Box::pin(handler(delivery)));
         #[cfg(feature = "opentelemetry")]
         let handler = if settings.client.has_tracing { super::handler::traced(handler) } else { handler };
-        driver::run(settings, handler, Box::pin(shutdown.map(drop))).await
+        driver::run(settings, window, handler, Box::pin(shutdown.map(drop))).await
     }
 }
 

@@ -21,6 +21,8 @@ pub(super) struct Deliveries {
     lost: Vec<u64>,
     /// The messages of all calls of Consume, except their starts.
     messages: Vec<String>,
+    /// Each change of the window.
+    windows: Vec<u32>,
     policy: Option<pb::Policy>,
     /// The options that the last request of SetPolicy has named in `update`.
     update: Vec<pb::PolicyOption>,
@@ -45,6 +47,10 @@ impl Cluster {
     /// `drain`, and `Action token reason` for each settlement, in the order of their arrival.
     pub(crate) fn consume_messages(&self) -> Vec<String> {
         self.world().deliveries.messages.clone()
+    }
+
+    pub(crate) fn windows(&self) -> Vec<u32> {
+        self.world().deliveries.windows.clone()
     }
 
     /// The policy and the field `update` of the last request of SetPolicy.
@@ -72,18 +78,22 @@ impl Node {
         responses: &Responses,
     ) -> Result<(), Status> {
         let send = |message| drop(responses.send(Ok(pb::ConsumeResponse { message: Some(message) })));
-        let (mut free, mut is_draining) = (0, false);
+        let (mut window, mut unsettled, mut is_draining) = (0, 0_usize, false);
         while let Some(request) = requests.message().await? {
             match request.message.expect("a message") {
                 Received::Start(start) => {
-                    free = start.max_entries as usize;
+                    window = start.max_entries as usize;
                     send(Sent::Started(pb::ConsumeStarted {
                         lease_ms: LEASE_MS,
                         heartbeat_ms: 10_000,
                         ..Default::default()
                     }));
                 }
-                Received::MaxEntries(_) | Received::Heartbeat(_) => {}
+                Received::MaxEntries(entries) => {
+                    window = entries as usize;
+                    self.cluster.world().deliveries.windows.push(entries);
+                }
+                Received::Heartbeat(_) => {}
                 Received::Drain(_) => {
                     is_draining = true;
                     self.cluster.world().deliveries.messages.push("drain".to_owned());
@@ -91,15 +101,16 @@ impl Node {
                 }
                 Received::Settle(pb::Settlements { settlements }) => {
                     let results = settlements.iter().map(|settlement| self.record(settlement)).collect();
-                    free += settlements.iter().filter(|sent| sent.action() != pb::SettleAction::Extend).count();
+                    let ended = settlements.iter().filter(|sent| sent.action() != pb::SettleAction::Extend).count();
+                    unsettled = unsettled.saturating_sub(ended);
                     self.step("settlements", None, None, |_| ()).await?;
                     send(Sent::Settled(pb::SettlementResults { results }));
                 }
             }
             let undelivered = &mut self.cluster.world().deliveries.undelivered;
-            let count = if is_draining { 0 } else { free.min(undelivered.len()) };
+            let count = if is_draining { 0 } else { window.saturating_sub(unsettled).min(undelivered.len()) };
             if 0 < count {
-                free -= count;
+                unsettled += count;
                 send(Sent::Entries(pb::LeasedEntries {
                     entries: undelivered.drain(..count).collect(),
                     lease_ms: LEASE_MS,

@@ -1,0 +1,89 @@
+//! How many unsettled entries a consumer may have. In a large window, many entries share a commit, but they wait behind slow handlers
+//! while other consumers may be idle.
+
+use std::time::Duration;
+
+/// The server's limit for the unsettled entries of a call.
+const SIZE_MAX: u32 = 10_000;
+/// A window doubles if the handlers finish it in less time.
+const TIME_MIN: Duration = Duration::from_millis(25);
+/// A window halves if they need more time.
+const TIME_MAX: Duration = Duration::from_millis(100);
+/// If an entry has waited this long for a handler, those beyond the base go to other consumers.
+pub(super) const WAIT_MAX: Duration = Duration::from_millis(200);
+/// If no handler has started for this time, all entries that wait go to other consumers.
+pub(super) const STALL: Duration = Duration::from_secs(2);
+
+pub(super) struct Window {
+    /// It is above the base only while the handlers are fast, and below it only while they are very slow.
+    size: u32,
+    base: u32,
+    most: u32,
+    handlers: u32,
+    /// The handlers that have ended since the last decision.
+    ended: u32,
+    /// Their time together.
+    busy: Duration,
+}
+
+impl Window {
+    /// It grows only if the user has chosen no `prefetch`. `None`: the numbers are invalid.
+    pub(super) fn new(handlers: u32, prefetch: Option<u32>) -> Option<Self> {
+        let base = handlers.checked_add(prefetch.unwrap_or(0)).filter(|base| 0 < handlers && *base <= SIZE_MAX)?;
+        let most = if prefetch.is_some() { base } else { (8 * base).clamp(256, SIZE_MAX) };
+        Some(Self { size: base, base, most, handlers, ended: 0, busy: Duration::ZERO })
+    }
+
+    pub(super) fn size(&self) -> u32 {
+        self.size
+    }
+
+    pub(super) fn base(&self) -> u32 {
+        self.base
+    }
+
+    /// Takes the time of a handler that has ended.
+    pub(super) fn record(&mut self, took: Duration) {
+        self.ended += 1;
+        self.busy += took;
+        let elapsed = self.busy / self.handlers;
+        if STALL <= took {
+            self.resize(self.size.clamp(self.handlers, self.base));
+        } else if self.size < self.base || TIME_MAX < elapsed {
+            self.resize((self.size / 2).max(self.base));
+        } else if self.size <= self.ended {
+            // Only after a whole window, because a few fast handlers say little about the next ones.
+            self.resize(if elapsed < TIME_MIN { (2 * self.size).min(self.most) } else { self.size });
+        }
+    }
+
+    /// Also begins the next measurement.
+    pub(super) fn resize(&mut self, size: u32) {
+        (self.size, self.ended, self.busy) = (size, 0, Duration::ZERO);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each phase has a number of handlers that end, the milliseconds of each, and the size after them.
+    #[track_caller]
+    fn check(handlers: u32, prefetch: Option<u32>, phases: &[(u32, u64, u32)]) {
+        let mut window = Window::new(handlers, prefetch).expect("valid");
+        for &(ended, ms, size) in phases {
+            (0..ended).for_each(|_| window.record(Duration::from_millis(ms)));
+            assert_eq!(window.size(), size, "after {ended} of {ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_window_follows_the_time_of_its_handlers() {
+        check(1, None, &[(1, 0, 2), (1, 0, 2), (1, 0, 4), (1_000, 0, 256), (1, 2_000, 1)]);
+        check(1, None, &[(1_000, 1, 32), (1_000, 3, 32), (1_000, 10, 8), (10, 1_000, 1)]);
+        check(100, None, &[(10_000, 10, 400), (10_000, 1, 800)]);
+        check(4_000, None, &[(50_000, 0, 10_000)]);
+        check(2, Some(0), &[(1_000, 0, 2)]);
+        check(2, Some(3), &[(1_000, 0, 5), (10, 1_000, 5)]);
+    }
+}
