@@ -2,7 +2,8 @@
 //!
 //! One task sends one batch at a time, and the entries that arrive meanwhile form the next batch. The task has a session of
 //! its own, so each batch declares the previous one complete. A batch whose outcome is unknown can therefore not be applied
-//! after a later one.
+//! after a later one. Several batches in flight would carry more, but a session does not order them: a later one could succeed while a
+//! failover or a full stream stops the first.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,6 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::call::backoff::Backoff;
+use crate::call::retry::DEADLINE_DEFAULT;
 use crate::call::session::Lane;
 use crate::lock::Mutex;
 use crate::types::Response;
@@ -23,9 +25,17 @@ use crate::{Append, Appended, Batch, BatchMode, Client, Error, ErrorReason, Oper
 const BUFFER_BYTES_DEFAULT: u32 = 16 << 20;
 /// What an entry counts in the buffer besides its encoded request: about the memory of its place in the queue.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
-const BATCH_ENTRIES_MAX: usize = 1_000;
-/// Well below the 1 MiB that nginx accepts by default, and less than 5 s on a link of 1 Mbit/s. A larger entry is sent alone.
-const BATCH_BYTES_MAX: usize = 512 << 10;
+pub(crate) const BATCH_ENTRIES_MAX: usize = 1_000;
+
+/// Limits the operations that share a call of this client. A larger one is sent alone.
+pub(crate) fn batch_bytes_max(client: &Client) -> usize {
+    if client.deadline < DEADLINE_DEFAULT {
+        // Less than 5 s on a link of 1 Mbit/s.
+        return 512 << 10;
+    }
+    // With the rest of the request, this is below the 1 MiB that nginx accepts by default.
+    1_016 << 10
+}
 
 /// Appends entries in batches, in the order of the calls of [`send`](Self::send).
 ///
@@ -209,11 +219,11 @@ struct Batcher {
 
 impl Batcher {
     async fn run(mut self, mut items: mpsc::UnboundedReceiver<Item>) {
-        let mut arrived = Vec::new();
+        let (mut arrived, bytes_max) = (Vec::new(), batch_bytes_max(&self.client));
         while 0 < items.recv_many(&mut arrived, BATCH_ENTRIES_MAX).await {
             let (mut batch, mut bytes) = (Vec::new(), 0);
             for item in arrived.drain(..) {
-                let fits = matches!(&item, Item::Entry(entry) if bytes + entry.bytes <= BATCH_BYTES_MAX);
+                let fits = matches!(&item, Item::Entry(entry) if bytes + entry.bytes <= bytes_max);
                 if !fits {
                     self.append(std::mem::take(&mut batch)).await;
                     bytes = 0;

@@ -70,3 +70,17 @@ async fn closing_the_client_fails_if_an_entry_is_not_stored() {
     producer.send(entry("waits for room")).await;
     assert!(matches!(client.close().await, Err(Error::OutcomeUnknown { .. })));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_has_almost_one_mebibyte_or_half_of_that_with_a_short_deadline() {
+    // 15 entries of 64 KiB, or 7.
+    for (seconds, calls) in [(10, 2), (5, 5)] {
+        let cluster = Cluster::new(&["a:1"]);
+        let producer = Producer::new(&cluster.client(&["a:1"]).with_deadline(Duration::from_secs(seconds)));
+        for _ in 0..30 {
+            producer.send(Append::to("s").field("n", vec![b'x'; 64 << 10])).await;
+        }
+        producer.close().await.expect("all are appended");
+        assert_eq!(cluster.seen("batch").len(), calls, "{seconds} s");
+    }
+}
