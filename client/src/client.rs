@@ -15,6 +15,7 @@ use crate::call::known_cluster::KnownCluster;
 use crate::call::message::Request;
 use crate::call::retry;
 use crate::call::session::Lane;
+use crate::consumer::results::Results;
 use crate::login;
 use crate::producer::Producers;
 use crate::transport::clear_text;
@@ -117,6 +118,7 @@ pub(crate) struct Shared {
     pub(crate) waiting: Lane,
     pub(crate) random: Random,
     pub(crate) producers: Producers,
+    pub(crate) results: Results,
     /// A write of a handle [that fails if held](Client::failing_if_held) has succeeded.
     pub(crate) has_written: AtomicBool,
 }
@@ -136,6 +138,7 @@ impl Client {
             waiting: Lane::default(),
             random,
             producers: Producers::default(),
+            results: Results::default(),
             has_written: AtomicBool::new(false),
         };
         Ok(Self {
@@ -217,10 +220,19 @@ impl Client {
 
     /// [`Client::call`] for any request. Returns the encoded response. The future is boxed because the compiler would
     /// otherwise compile its code again in each program.
-    pub(crate) fn call_any(&self, mut request: Box<dyn Request>) -> BoxFuture<'_, Result<Bytes, Error>> {
+    pub(crate) fn call_any(&self, request: Box<dyn Request>) -> BoxFuture<'_, Result<Bytes, Error>> {
+        self.call_until(request, Instant::now() + self.deadline)
+    }
+
+    /// The same with another deadline. The time that the request waits for entries is added to it.
+    pub(crate) fn call_until(
+        &self,
+        mut request: Box<dyn Request>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
         Box::pin(async move {
             let wait = retry::wait(&mut *request);
-            let deadline = Instant::now() + self.deadline + wait.unwrap_or_default();
+            let deadline = deadline + wait.unwrap_or_default();
             if let Some(options) = request.options() {
                 *options = Some(self.freshness.into());
             }

@@ -6,6 +6,7 @@ mod diagnostics;
 mod full_stream;
 mod policies;
 mod producer;
+mod results;
 mod retries;
 mod support;
 mod tail;

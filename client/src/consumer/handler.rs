@@ -13,8 +13,9 @@ use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation;
 use tokio::sync::Notify;
 
+use super::results::store;
 use crate::requests::policies::invalid;
-use crate::types::to_id;
+use crate::types::{Response, to_id};
 use crate::{Batch, BatchDone, Client, Entry, Error, ErrorReason, Settle, SettleAction};
 
 /// An entry for the handler of a [`Consumer`](crate::Consumer).
@@ -41,6 +42,7 @@ impl Delivery {
 
     /// Executes `results` and acknowledges this delivery, atomically. So the results are stored once, however often the entry is
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
+    /// The results of concurrent handlers may share a command, and so a receipt. Each has its own outcome.
     ///
     /// If the lease is lost, or the group was moved back, nothing is stored, and the error is GUARD_FAILED.
     /// If an append with a condition is a duplicate, the results were stored before: the error is IDEMPOTENCY_CONFLICT with the metadata
@@ -73,7 +75,8 @@ impl Delivery {
                 callback(full);
             }
         });
-        let done = client.batch(results.add(ack)).await;
+        let stored = client.traced(results.add(ack).0, |request| store(&client, request)).await;
+        let done = stored.map(Response::value);
         match &done {
             Err(Error::StreamFull { .. }) => self.loss.lacks_room.store(true, Ordering::SeqCst),
             Ok(_) | Err(Error::Refused { .. }) => self.loss.lacks_room.store(false, Ordering::SeqCst),

@@ -48,16 +48,25 @@ impl HasEntries for pb::BatchRequest {
 impl Client {
     /// [`Client::call`] within a span, if this handle has tracing.
     pub(crate) async fn call_traced<R: Rpc + HasEntries>(&self, request: R) -> Result<R::Response, Error> {
+        self.traced(request, |request| self.call(request)).await
+    }
+
+    /// The same with another way to make the call.
+    pub(crate) async fn traced<R: HasEntries, T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        request: R,
+        call: impl FnOnce(R) -> F,
+    ) -> Result<T, Error> {
         #[cfg(feature = "opentelemetry")]
         if self.has_tracing {
             let mut request = request;
             let span = spans::produce("send", &mut request);
-            let result = self.call(request).await;
+            let result = call(request).await;
             if let (Some(span), Err(error)) = (span, &result) {
                 spans::fail(&span, error.reason().map_or("_OTHER", |reason| reason.as_str_name()), error.to_string());
             }
             return result;
         }
-        self.call(request).await
+        call(request).await
     }
 }

@@ -44,6 +44,8 @@ pub(crate) enum Step {
     Foreign(Code),
     /// Closes the connections of the node without an answer.
     Cut,
+    /// Answers after this time.
+    Delay(Duration),
     /// Never answers.
     Hang,
 }
@@ -67,6 +69,8 @@ struct World {
     entries: u64,
     /// The fields of each appended entry.
     appended: Vec<Vec<pb::Field>>,
+    /// The number of operations in each call of Batch.
+    batches: Vec<usize>,
     sessions: u64,
     /// The sequence number in the `trimmed_id` of each of the next reads.
     trims: VecDeque<u64>,
@@ -162,6 +166,10 @@ impl Cluster {
         self.world().appended.iter().map(|fields| fields.iter().map(field).collect()).collect()
     }
 
+    pub(crate) fn batches(&self) -> Vec<usize> {
+        self.world().batches.clone()
+    }
+
     pub(crate) fn connects(&self) -> Vec<String> {
         self.world().connects.clone()
     }
@@ -249,6 +257,10 @@ impl Node {
             Step::Cut => {
                 self.cluster.cut(self.address);
                 std::future::pending().await
+            }
+            Step::Delay(time) => {
+                tokio::time::sleep(time).await;
+                Ok(Response::new(answer(&mut self.cluster.world())))
             }
             Step::Hang => std::future::pending().await,
         }
@@ -569,6 +581,7 @@ impl BatchService for Node {
         Box::pin(async move {
             let request = request.into_inner();
             let operations = request.operations;
+            self.cluster.world().batches.push(operations.len());
             let zero = pb::new_entry_id::Choice::Explicit(pb::EntryId::default());
             let zero = Some(pb::NewEntryId { choice: Some(zero) });
             let mut appended = Vec::new();
