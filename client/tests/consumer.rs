@@ -251,3 +251,23 @@ async fn a_chosen_window_changes_only_if_no_handler_starts() {
     let totals = consumer(&cluster.client(&["a:1"])).prefetch(2).run_until(sleep(2 * LEASE), handler).await;
     assert_eq!((counts(totals), cluster.windows()), ([98, 0, 0, 2, 0, 0], vec![0, 1, 3]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_consumer_moves_to_the_leader_unless_that_fails() {
+    let redirection = Step::Refuse(ErrorReason::NotLeader, &[("leader_address", "b:1")]);
+    for (nodes, settlements, calls, failures) in [
+        (&["a:1", "b:1"][..], Step::Answer, &["a:1 a:1,b:1", "b:1 -"][..], 0),
+        (&["a:1"], Step::Answer, &["a:1 a:1,b:1", "a:1 -"], 1),
+        (&["a:1", "b:1"], Step::Cut, &["a:1 a:1,b:1", "b:1 -", "a:1 a:1,b:1"], 1),
+    ] {
+        let cluster = Cluster::new(nodes);
+        cluster.provide(&["a"]);
+        cluster.script("a:1", "consume", [redirection.clone()]);
+        cluster.script("b:1", "settlements", [settlements]);
+        let (sender, events) = std::sync::mpsc::channel();
+        let consumer = consumer(&cluster.client(&["a:1", "b:1"])).on_event(move |it| drop(sender.send(it.clone())));
+        assert_eq!(counts(consumer.run_until(sleep(LEASE), async |_| Ok(())).await), [1, 0, 0, 0, 0, 0]);
+        assert_eq!(cluster.consume_calls(), calls);
+        assert_eq!(events.try_iter().filter(|it| matches!(it, ConsumerEvent::Disconnected { .. })).count(), failures);
+    }
+}

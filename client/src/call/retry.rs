@@ -28,6 +28,8 @@ use crate::{Client, Error, Rpc as _};
 
 /// Response metadata in which a follower that forwarded a call names the leader.
 const LEADER_METADATA: http::HeaderName = http::HeaderName::from_static("millstream-leader");
+/// In the metadata of a refusal with NOT_LEADER.
+const LEADER_ADDRESS: &str = "leader_address";
 /// Redirections followed without a delay. More of them mean an election, in which nodes may name each other.
 const REDIRECTIONS_MAX: u32 = 2;
 
@@ -134,7 +136,7 @@ impl Client {
                     }
                     match traits.reason {
                         ErrorReason::NotLeader => {
-                            let hint = metadata.get("leader_address").filter(|hint| !hint.is_empty());
+                            let hint = metadata.get(LEADER_ADDRESS).filter(|hint| !hint.is_empty());
                             match hint.filter(|hint| ***hint != *address) {
                                 Some(hint) => {
                                     endpoints.redirect(hint);
@@ -345,6 +347,15 @@ pub(crate) fn query_error(error: CallError) -> Error {
         }
         AttemptError::TimedOut { .. } => Error::Deadline,
     }
+}
+
+/// The leader that a refusal with NOT_LEADER names.
+pub(crate) fn named_leader(error: &CallError) -> Option<String> {
+    let CallError::Status(status) = error else { return None };
+    let mut info = status.get_details_error_info()?;
+    let is_redirection =
+        info.domain == reasons::DOMAIN && reasons::by_name(&info.reason)?.reason == ErrorReason::NotLeader;
+    info.metadata.remove(LEADER_ADDRESS).filter(|_| is_redirection)
 }
 
 /// The error for a refusal. If an earlier attempt may have been applied, refusals by the state machine are still final,

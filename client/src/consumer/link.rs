@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use http::HeaderValue;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_request::Message as Sent;
 use millstream_proto::v1::consume_response::Message as Received;
@@ -10,7 +11,7 @@ use prost::Message;
 use tokio::time::Instant;
 
 use crate::call::backoff::Backoff;
-use crate::call::retry::query_error;
+use crate::call::retry::{named_leader, query_error};
 use crate::call::rpc::undecodable;
 use crate::login::Authorization;
 use crate::transport::endpoints::Address;
@@ -31,12 +32,21 @@ pub(super) struct Link {
     address: Address,
     /// Calls that have failed since a node last delivered or confirmed something.
     failures: usize,
+    /// False from a redirection until a call has started: the leader may be unreachable, or two nodes may name each other.
+    seeks_leader: bool,
     state: State,
 }
 
 enum State {
-    Opening(BoxFuture<'static, Result<(Call, pb::ConsumeStarted), Error>>),
+    Opening(BoxFuture<'static, Result<Opened, Error>>),
     Open(Call),
+}
+
+#[allow(clippy::large_enum_variant, reason = "it is returned once for each call")]
+enum Opened {
+    Started(Call, pb::ConsumeStarted),
+    /// The node is a follower, and this endpoint is its leader.
+    Redirected(Address),
 }
 
 struct Call {
@@ -59,8 +69,8 @@ struct Call {
 impl Link {
     pub(super) fn new(client: Client, start: pb::ConsumeStart) -> Self {
         let address = client.shared.endpoints.pick(false);
-        let state = State::Opening(Box::pin(open(client.clone(), address.clone(), start.clone(), Duration::ZERO)));
-        Self { client, start, address, failures: 0, state }
+        let opening = open(client.clone(), address.clone(), start.clone(), true, Duration::ZERO);
+        Self { client, start, address, failures: 0, seeks_leader: true, state: State::Opening(Box::pin(opening)) }
     }
 
     pub(super) fn address(&self) -> String {
@@ -81,19 +91,28 @@ impl Link {
 
     /// The next message of the node. Cancelling this loses nothing. After an error, [`Link::reopen`] must come first.
     pub(super) async fn next(&mut self) -> Result<Received, Error> {
-        match &mut self.state {
-            State::Opening(opening) => {
-                let (call, started) = opening.await?;
-                self.state = State::Open(call);
-                Ok(Received::Started(started))
-            }
-            State::Open(call) => {
-                let failed =
-                    |error| failed(&self.client, &self.address, call.connection, call.authorization.as_ref(), error);
-                let message = receive(&mut call.responses, failed).await?;
-                call.is_drained |= matches!(message, Received::Drained(_));
-                self.failures = 0;
-                Ok(message)
+        loop {
+            match &mut self.state {
+                State::Opening(opening) => match opening.await? {
+                    Opened::Started(call, started) => {
+                        (self.state, self.seeks_leader) = (State::Open(call), true);
+                        return Ok(Received::Started(started));
+                    }
+                    Opened::Redirected(leader) => {
+                        self.client.shared.endpoints.redirect(&leader);
+                        self.seeks_leader = false;
+                        self.open_at(leader, Duration::ZERO);
+                    }
+                },
+                State::Open(call) => {
+                    let failed = |error| {
+                        failed(&self.client, &self.address, call.connection, call.authorization.as_ref(), error)
+                    };
+                    let message = receive(&mut call.responses, failed).await?;
+                    call.is_drained |= matches!(message, Received::Drained(_));
+                    self.failures = 0;
+                    return Ok(message);
+                }
             }
         }
     }
@@ -102,11 +121,15 @@ impl Link {
     pub(super) fn reopen(&mut self) {
         let shared = &self.client.shared;
         shared.endpoints.move_on(&self.address);
-        self.address = shared.endpoints.pick(false);
+        let address = shared.endpoints.pick(false);
         let delay = Backoff::new(&*shared.random).nth(self.failures).unwrap_or_default();
         self.failures = (self.failures + 1).min(FAILURES_COUNTED);
-        let opening = open(self.client.clone(), self.address.clone(), self.start.clone(), delay);
-        self.state = State::Opening(Box::pin(opening));
+        self.open_at(address, delay);
+    }
+
+    fn open_at(&mut self, address: Address, delay: Duration) {
+        let opening = open(self.client.clone(), address.clone(), self.start.clone(), self.seeks_leader, delay);
+        (self.address, self.state) = (address, State::Opening(Box::pin(opening)));
     }
 
     /// Asks the node of an open call to deliver no more entries.
@@ -171,13 +194,14 @@ fn request(message: Sent) -> pb::ConsumeRequest {
     pb::ConsumeRequest { message: Some(message) }
 }
 
-/// Starts a call after `delay`, and waits until the node has accepted it.
+/// Starts a call after `delay`, and waits until the node has accepted it or named the leader.
 async fn open(
     client: Client,
     address: Address,
     start: pb::ConsumeStart,
+    seeks_leader: bool,
     delay: Duration,
-) -> Result<(Call, pb::ConsumeStarted), Error> {
+) -> Result<Opened, Error> {
     tokio::time::sleep(delay).await;
     let opening = async {
         let endpoints = &client.shared.endpoints;
@@ -189,14 +213,20 @@ async fn open(
         let failed = |error| failed(&client, &address, connection.number, authorization.as_ref(), error);
         let max_entries = start.max_entries;
         let start = request(Sent::Start(start));
+        let wanted = if seeks_leader { endpoints.list() } else { &[] };
+        let named = HeaderValue::try_from(wanted.join(",")).ok().filter(|_| seeks_leader);
         let (requests, (metadata, mut responses)) = loop {
             let cluster = client.shared.cluster.get();
-            let opened = grpc::open(&connection, PATH, authorization.as_ref(), Some(&cluster), None);
+            let opened = grpc::open(&connection, PATH, authorization.as_ref(), Some(&cluster), named.as_ref(), None);
             let (sent, mut requests) = opened.map_err(failed)?;
             requests.send(&start);
             match sent.response().await {
                 Err(error) if client.shared.cluster.learn(&cluster, &error) => {}
-                response => break (requests, response.map_err(failed)?),
+                Err(error) => {
+                    let leader = named_leader(&error).map(Address::from).filter(|leader| wanted.contains(leader));
+                    return leader.map(Opened::Redirected).ok_or_else(|| failed(error));
+                }
+                Ok(response) => break (requests, response),
             }
         };
         client.discover(&metadata);
@@ -218,7 +248,7 @@ async fn open(
             heartbeat_interval,
             next_heartbeat: Instant::now() + heartbeat_interval,
         };
-        Ok((call, started))
+        Ok(Opened::Started(call, started))
     };
     tokio::time::timeout(client.deadline, opening).await.unwrap_or(Err(Error::Deadline))
 }

@@ -22,6 +22,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 const TIMEOUT_SECONDS_MAX: u64 = 99_999_999;
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const CLUSTER: HeaderName = HeaderName::from_static("millstream-cluster");
+const ENDPOINTS: HeaderName = HeaderName::from_static("millstream-endpoints");
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const AGENT: HeaderValue = HeaderValue::from_static(concat!("millstream-client/", env!("CARGO_PKG_VERSION")));
 
@@ -72,7 +73,7 @@ pub(crate) fn send(
     if connection.keep_alive.must_identify_before(body.len()) {
         tokio::spawn(check_health(connection)?.unary());
     }
-    let (mut sent, mut requests) = open(connection, path, authorization, cluster, timeout)?;
+    let (mut sent, mut requests) = open(connection, path, authorization, cluster, None, timeout)?;
     sent.call.sent(body.len());
     requests.write(body, true);
     Ok(sent)
@@ -80,17 +81,18 @@ pub(crate) fn send(
 
 /// Sends a health check, which needs no user, and whose response names the node.
 pub(super) fn check_health(connection: &Connection) -> Result<Sent, CallError> {
-    let (sent, mut requests) = open(connection, "/grpc.health.v1.Health/Check", None, None, None)?;
+    let (sent, mut requests) = open(connection, "/grpc.health.v1.Health/Check", None, None, None, None)?;
     requests.write(body(&()), true);
     Ok(sent)
 }
 
-/// Starts a call without sending a request yet.
+/// Starts a call without sending a request yet. A follower refuses a call of Consume if the leader is among the `endpoints`.
 pub(crate) fn open(
     connection: &Connection,
     path: &'static str,
     authorization: Option<&HeaderValue>,
     cluster: Option<&HeaderValue>,
+    endpoints: Option<&HeaderValue>,
     timeout: Option<Duration>,
 ) -> Result<(Sent, Requests), CallError> {
     let mut request = http::Request::new(());
@@ -105,6 +107,9 @@ pub(crate) fn open(
     }
     if let Some(cluster) = cluster {
         headers.insert(CLUSTER, cluster.clone());
+    }
+    if let Some(endpoints) = endpoints {
+        headers.insert(ENDPOINTS, endpoints.clone());
     }
     if let Some(timeout) = timeout
         && let Ok(timeout) = format!("{}S", timeout.as_secs().min(TIMEOUT_SECONDS_MAX)).try_into()

@@ -21,6 +21,8 @@ pub(super) struct Deliveries {
     lost: Vec<u64>,
     /// The messages of all calls of Consume, except their starts.
     messages: Vec<String>,
+    /// The node of each call of Consume, and the endpoints that the client has named.
+    calls: Vec<String>,
     /// Each change of the window.
     windows: Vec<u32>,
     policy: Option<pb::Policy>,
@@ -47,6 +49,10 @@ impl Cluster {
     /// `drain`, and `Action token reason` for each settlement, in the order of their arrival.
     pub(crate) fn consume_messages(&self) -> Vec<String> {
         self.world().deliveries.messages.clone()
+    }
+
+    pub(crate) fn consume_calls(&self) -> Vec<String> {
+        self.world().deliveries.calls.clone()
     }
 
     pub(crate) fn windows(&self) -> Vec<u32> {
@@ -230,6 +236,9 @@ impl DeliveryService for Node {
         Self: 'b,
     {
         Box::pin(async move {
+            let endpoints = request.metadata().get("millstream-endpoints").and_then(|it| it.to_str().ok());
+            let call = format!("{} {}", self.address, endpoints.unwrap_or("-"));
+            self.cluster.world().deliveries.calls.push(call);
             self.step("consume", None, None, |_| ()).await?;
             let (node, (responses, sent)) = (self.clone(), mpsc::unbounded_channel());
             tokio::spawn(async move {
