@@ -549,6 +549,7 @@ fn earlier_rules_offer_only_a_few_methods() {
         BTreeSet::from([
             "fn convert_rows_of_0_4",
             "fn feature_level",
+            "fn keeps_finalization",
             "fn level_after_restore",
             "fn rule_set",
             "fn supported_at",

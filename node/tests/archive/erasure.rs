@@ -188,7 +188,8 @@ fn start_finalized() -> (Cluster, Arc<MemoryStore>, Texts) {
 fn a_restore_to_a_point_after_a_finalization_leaves_no_deleted_text() {
     let (source, store, texts) = start_finalized();
     drop(source);
-    let small_disk = World { fs: Arc::new(SmallDisk), ..World::real() };
+    // It has room for the replayed rows, but not for a second store.
+    let small_disk = World { fs: Arc::new(SmallDisk(60_000)), ..World::real() };
     for (engine, world, has_room) in
         [(Engine::Sled, World::real(), true), (Engine::Redb, World::real(), true), (Engine::Redb, small_disk, false)]
     {

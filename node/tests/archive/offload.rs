@@ -302,7 +302,7 @@ fn the_offloaded_entries_of_a_backup_go_to_the_new_archive_if_the_disk_is_too_sm
     let mut cluster = Cluster::prepare(1, with_segments(&store));
     let file = cluster.directory.path().join("backup");
     back_up_and_lose(&file);
-    let world = World { fs: Arc::new(SmallDisk), ..World::real() };
+    let world = World { fs: Arc::new(SmallDisk(1_000)), ..World::real() };
     let asked = restore_options(&cluster, false);
     let restore = |archive| run(replica::restore(&world, &file, &asked, Offloaded::Restored(archive)));
     let none = ArchiveOptions::default();
@@ -317,8 +317,8 @@ fn the_offloaded_entries_of_a_backup_go_to_the_new_archive_if_the_disk_is_too_sm
     wait_for_no_problem(&cluster);
 }
 
-/// Reports that it is nearly full.
-pub(super) struct SmallDisk;
+/// Reports that only this many bytes are free.
+pub(super) struct SmallDisk(pub(super) u64);
 
 impl Fs for SmallDisk {
     delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, lock);
@@ -328,7 +328,7 @@ impl Fs for SmallDisk {
     }
 
     fn free_bytes(&self, _: &Path) -> io::Result<u64> {
-        Ok(1_000)
+        Ok(self.0)
     }
 }
 

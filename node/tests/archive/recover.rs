@@ -288,6 +288,7 @@ fn a_key_of_an_upgraded_cluster_is_refused_until_this_one_has_finished_its_upgra
         ..Default::default()
     };
     let cluster = crate::cluster::upgrade::unfinished_with(with_archive(&store));
+    assert_eq!(super::expectations::accept(&cluster, pb::AcceptableProblem::EmptyStart), Ok(true));
     wait_until_restorable(&cluster);
     let refusal = call(&cluster, request).expect_err("the upgrade is not finished");
     assert!(refusal.contains("finish-upgrade"), "{refusal}");

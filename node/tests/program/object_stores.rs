@@ -208,7 +208,7 @@ fn no_tool_passes_offloaded_entries_that_it_cannot_read() {
     check("archive verify whole", 0, "all checksums match");
     check("restore whole --data-dir third", 0, "restored 1 key");
     check("verify --data-dir third", 0, "no damage found");
-    check("restore whole --data-dir fourth --archive new", 0, "now in 3 segments at /");
+    check("restore whole --data-dir fourth --archive new", 0, "now in 3 segments in the folder");
 }
 
 #[test]

@@ -353,7 +353,11 @@ fn use_data_of_0_6(cluster: &mut Cluster, recorded: &Recorded) {
 }
 
 fn use_data_of_0_7(cluster: &mut Cluster, recorded: &Recorded) {
-    assert!(cluster.server(1).replica().with_state(|state| state.finalization().is_some()));
+    // As in 0.7.0, a restore drops the finalization of the old cluster.
+    cluster
+        .server(1)
+        .replica()
+        .with_state(|state| assert_eq!(state.finalization().is_some(), state.restored_at() == 0));
     // The names of two teams, and the hashes of the scripts that they have loaded.
     let teams =
         [("before", "7274cf97786d69e0a161c0e51c63e5a7dc68c3c9"), ("after", "7567f90350d082e11420ad13079f32d4ec7e0698")];
@@ -661,9 +665,12 @@ fn a_backup_of_0_6_is_restored() {
 
 #[test]
 fn a_restored_cluster_is_no_new_one_and_keeps_its_way_back() {
-    let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
+    let mut cluster = Cluster::prepare(1, |config| {
+        with_resp(config);
+        config.manual_upgrade = true;
+    });
     restore(&VERSION_0_6.fixture("redb.backup"), &cluster);
-    cluster.boot(1).expect("it starts");
+    boot(&mut cluster, VERSION_0_6.connect);
     let replica = cluster.server(1).replica();
     // An automatic finish would come before the registration.
     cluster.eventually("a registration", || replica.with_state(|state| state.node(1).map(|_| ())));
