@@ -2,7 +2,7 @@
 
 use std::ffi::c_long;
 
-use libmimalloc_sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default};
+use libmimalloc_sys::{mi_option_allow_thp, mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default};
 
 /// Much of a node's CPU time goes into memory that one thread allocates and another one frees. With the allocator of
 /// the C library the benchmark `bounds` took 1.6 times the CPU per entry, and freed memory stayed resident. This is set
@@ -26,6 +26,9 @@ pub(crate) fn keep_freed_memory() {
 /// Switches off transparent huge pages for this process, as Redis does. With them, Linux gradually fills up each range of 2 MiB of
 /// which the allocator has returned only a part. So the resident memory of a node would rise under a steady load.
 pub(crate) fn refuse_huge_pages() {
+    // An allocator that expects huge pages returns only whole ranges of 2 MiB, and so keeps twice the memory after a deletion.
+    // SAFETY: This is a valid option.
+    unsafe { mi_option_set_default(mi_option_allow_thp, 0) };
     // A sandbox may forbid the call. The node then only takes more memory.
     #[cfg(target_os = "linux")]
     // SAFETY: This option takes no pointers.
