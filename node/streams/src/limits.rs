@@ -90,6 +90,8 @@ pub const RETENTION_WORK_FACTOR: u64 = 5;
 pub const URGENT_RETENTION_INTERVAL_MS: u64 = 10;
 /// A retention is behind with this many ranges of finished entries. The blocks of their deliveries are then still in the cache.
 pub const URGENT_FINISHED_RANGES: usize = 256;
+/// It is also behind with about this many bytes of finished entries. They then leave before a checkpoint has to store them.
+pub const URGENT_FINISHED_BYTES: u64 = 2 << 20;
 /// Bytes of deleted entries that a trim reads to count those that its groups have lost: 8 MiB. It estimates the others.
 pub const COUNTED_LOSS_BYTES_MAX: u64 = 8 << 20;
 /// The groups that an append may visit without an index.

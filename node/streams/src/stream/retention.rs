@@ -5,12 +5,15 @@ use super::config::{Retention, StreamConfig};
 use super::counters::Counters;
 use super::entries::BlockSpan;
 use super::finished_trim::Charge;
+use super::group::Group;
 use super::idempotency::{IdempotencyKey, ProducerId};
 use super::references::References;
 use super::removal::Trimming;
 use super::trim::Bound;
 use crate::encoding::block::BlockError;
-use crate::limits::{FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS};
+use crate::limits::{
+    FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_BYTES, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS,
+};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
@@ -117,8 +120,8 @@ impl Stream {
         let is_half_used = |value: u64, kept: Option<u64>, max: Option<u64>| {
             max.is_some_and(|max| kept.unwrap_or(0).midpoint(max) <= value)
         };
-        let is_behind =
-            retention.max_age_ms.is_none() && self.finished().is_some_and(|it| URGENT_FINISHED_RANGES <= it.len());
+        let is_behind = retention.max_age_ms.is_none()
+            && self.finished().is_some_and(|it| URGENT_FINISHED_RANGES <= it.len() || self.has_many_finished_bytes());
         let is_urgent = is_behind
             || is_half_used(length, retention.max_length, capacity.max_length)
             || is_half_used(bytes, retention.max_bytes, capacity.max_bytes);
@@ -129,6 +132,26 @@ impl Stream {
             true => URGENT_RETENTION_INTERVAL_MS,
             false => RETENTION_INTERVAL_MS,
         }
+    }
+
+    /// Returns true if the retention could delete [`URGENT_FINISHED_BYTES`] that its groups have finished, judged by the average size.
+    fn has_many_finished_bytes(&self) -> bool {
+        let counters @ &Counters { length, bytes, .. } = self.entries.counters();
+        let retention = &self.config.retention;
+        if bytes < URGENT_FINISHED_BYTES || FEW_GROUPS < self.groups.len() {
+            return false;
+        }
+        let unfinished_of = |group: &Group| {
+            let (position, entries_read) = group.position().lag_position();
+            let lag = counters.lag(entries_read, position).unwrap_or(length);
+            lag.saturating_add(group.unread_count() + group.pending().len())
+        };
+        let Some(unfinished) = self.groups.values().map(|group| unfinished_of(group)).max() else { return false };
+        let beyond_length = retention.max_length.map_or(0, |kept| length.saturating_sub(kept));
+        let beyond_bytes = retention.max_bytes.map_or(0, |kept| bytes.saturating_sub(kept));
+        let average = bytes / length.max(1);
+        let beyond_limits = beyond_bytes.max(beyond_length * average);
+        URGENT_FINISHED_BYTES <= beyond_limits.min(length.saturating_sub(unfinished) * average)
     }
 
     /// The stored blocks that the retention examines at `now_ms`. `None`: only enforcing it on a clone shows that.

@@ -179,6 +179,20 @@ fn a_claim_that_skips_entries_leaves_none_in_the_stream_for_good() {
 }
 
 #[test]
+fn megabytes_of_finished_jobs_leave_at_once_and_a_large_backlog_causes_no_hurry() {
+    let mut jobs = Jobs::new("NONE");
+    jobs.retain(WORK_QUEUE).unwrap();
+    jobs.add(100, &format!("body {}", "x".repeat(64 << 10)));
+    let mut length_after = |count| {
+        let ids = jobs.read("ada", count);
+        jobs.ack(&ids);
+        jobs.wait(20);
+        jobs.length("s")
+    };
+    assert_eq!([10, 30, 10].map(&mut length_after), [100, 60, 60]);
+}
+
+#[test]
 fn a_group_that_reads_nothing_leaves_the_retention_without_a_timer() {
     let mut jobs = Jobs::new("NONE");
     jobs.run("XGROUP CREATE s idle 0");
