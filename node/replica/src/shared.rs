@@ -21,7 +21,6 @@ use super::checkpoint::blocks::{StoredBlocks, Uncached};
 use super::hold::{Hold, HoldKind};
 use super::integrity::failure::NodeFailure;
 use super::probe::{StateAccess, StateProbe};
-use super::read::replay_buffer::ReplayBuffer;
 use super::time::cluster_clock::ClusterClock;
 
 /// Time after a read during which a node counts as having readers, in milliseconds.
@@ -40,7 +39,6 @@ pub(crate) struct Shared {
     /// Held by a checkpoint while it changes the state, and while a heavy command is applied to a clone that will replace the state.
     pub(super) state_changes: tokio::sync::Mutex<()>,
     pub(crate) blocks: Arc<StoredBlocks>,
-    pub(crate) replay_buffer: ReplayBuffer,
     /// Coverage of the newest synced checkpoint.
     checkpoint: watch::Sender<Option<SnapshotMeta>>,
     pub(crate) watch: Arc<Watch>,
@@ -146,7 +144,6 @@ impl Shared {
             machine: RwLock::new(machine),
             state_changes: tokio::sync::Mutex::default(),
             blocks: Arc::new(blocks),
-            replay_buffer: ReplayBuffer::new(),
             checkpoint: watch::Sender::new(checkpoint),
             watch,
             probe,

@@ -104,11 +104,11 @@ impl StoredBlocks {
         }
     }
 
-    /// Removes the outlines of the bodies that a checkpoint deletes. They would displace those of a backlog, which are older.
+    /// Removes the bodies that a checkpoint deletes from a cache that has grown. They would displace those of a backlog, which are older.
     pub(crate) fn forget_deleted(&self, rows: &[(RowKey, Option<Bytes>)]) {
-        if self.cache().has_outlines() {
+        if self.cache().may_have_grown() {
             let deleted = rows.iter().filter(|(_, row)| row.is_none()).filter_map(|(key, _)| key.body_part());
-            deleted.for_each(|(key, _)| self.cache().remove_outlined(key));
+            deleted.for_each(|(key, _)| self.cache().forget(key));
         }
     }
 
@@ -126,6 +126,26 @@ impl StoredBlocks {
             self.cache().insert_outline(key, outline.clone());
             Ok(outline)
         })
+    }
+
+    /// See [`Cache::passed_bytes`].
+    pub(crate) fn passed_bytes(&self) -> u64 {
+        self.cache().passed_bytes()
+    }
+
+    /// Returns a cached block, or reads it and lets `insert` cache it.
+    fn get_with(
+        &self,
+        key: BlockKey,
+        entries: u32,
+        insert: impl FnOnce(&mut Cache, Arc<Block>),
+    ) -> Result<Arc<Block>, BlockError> {
+        if let Ok(block) = Cached(self).get(key, entries) {
+            return Ok(block);
+        }
+        let block = Arc::new(self.read(key, entries)?);
+        insert(&mut self.cache(), block.clone());
+        block.cut(entries).ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
@@ -250,14 +270,22 @@ impl Blocks for Bypass<'_> {
     }
 }
 
+/// Reads blocks for a query. They do not displace those that commands need.
+pub(crate) struct Queried<'a>(pub(crate) &'a StoredBlocks);
+
+impl Blocks for Queried<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        self.0.get_with(key, entries, |cache, block| cache.insert_queried(key, block))
+    }
+
+    fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
+        self.0.outline_from(self, key, entries, names).map(Some)
+    }
+}
+
 impl Blocks for StoredBlocks {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
-        if let Ok(block) = Cached(self).get(key, entries) {
-            return Ok(block);
-        }
-        let block = Arc::new(self.read(key, entries)?);
-        self.cache().insert(key, block.clone(), true);
-        block.cut(entries).ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
+        self.get_with(key, entries, |cache, block| cache.insert(key, block, true))
     }
 
     fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
@@ -276,7 +304,7 @@ mod tests {
     impl StoredBlocks {
         /// Leaves only the outlines in the cache.
         pub(crate) fn forget_blocks(&self) {
-            self.cache().evict_blocks(0);
+            self.cache().forget_blocks();
         }
     }
 

@@ -3,7 +3,7 @@
 
 pub(crate) mod backpressure;
 pub(crate) mod blocks;
-mod cache;
+pub(crate) mod cache;
 pub(crate) mod garbage;
 pub(crate) mod gc;
 pub(crate) mod pins;

@@ -3,6 +3,5 @@
 pub(super) mod barrier;
 pub(super) mod confirmation;
 pub(super) mod readers;
-pub(super) mod replay_buffer;
 mod replays;
 mod state;

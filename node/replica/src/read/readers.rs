@@ -12,17 +12,17 @@ use millstream_streams::{EntryId, RangeQuery};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::replay_buffer::BUFFER_BYTES;
+use crate::checkpoint::cache::RECENT_BYTES;
 
 /// A reader is a replay once it has needed this many bytes from the store.
 const REPLAY_BYTES_MIN: usize = 8 << 20;
 /// Bytes that are read ahead, or one page if that is larger. They are filled up when half of them are left.
 const AHEAD_BYTES: usize = 1 << 20;
 /// The most that is read ahead at a time, beside one block.
-pub(super) const AHEAD_BYTES_MAX: usize = BUFFER_BYTES / 4;
-/// Nothing is read ahead for a replay if the buffer has taken more bytes than this since the replay was last due. The blocks would
+pub(super) const AHEAD_BYTES_MAX: usize = RECENT_BYTES / 4;
+/// Nothing is read ahead for a replay if queries have cached more bytes than this since the replay was last due. The blocks would
 /// be evicted before their use. With that many replays, one is read while another is sent anyway.
-const TURNOVER_BYTES_MAX: u64 = BUFFER_BYTES as u64 / 3;
+const TURNOVER_BYTES_MAX: u64 = RECENT_BYTES as u64 / 3;
 /// The readers that are remembered. They take some 100 bytes each.
 const READERS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("not zero");
 
@@ -45,30 +45,30 @@ pub(super) struct Reader {
     missed_bytes: usize,
     /// The entries after its position that need not be read ahead again.
     entries_ahead: usize,
-    /// The bytes that the buffer had taken when this reader began, or was last due for reading ahead.
-    inserted_bytes: u64,
+    /// The bytes that queries had cached when this reader began, or was last due for reading ahead.
+    passed_bytes: u64,
     /// Closed when the last job that reads ahead has ended.
     pub(super) job: Option<watch::Receiver<()>>,
 }
 
 impl Reader {
-    /// `inserted_bytes` are those of the buffer.
-    pub(super) fn new(inserted_bytes: u64) -> Self {
-        Self { inserted_bytes, ..Self::default() }
+    /// `passed_bytes` are those of the cache.
+    pub(super) fn new(passed_bytes: u64) -> Self {
+        Self { passed_bytes, ..Self::default() }
     }
 
     pub(super) fn is_replay(&self) -> bool {
         REPLAY_BYTES_MIN <= self.missed_bytes
     }
 
-    /// Advances by a page, which is not empty. `inserted_bytes` are those of the buffer. Returns the number of entries to read
+    /// Advances by a page, which is not empty. `passed_bytes` are those of the cache. Returns the number of entries to read
     /// ahead now.
     pub(super) fn advance(
         &mut self,
         entries: usize,
         bytes: usize,
         source: PageSource,
-        inserted_bytes: u64,
+        passed_bytes: u64,
     ) -> Option<usize> {
         if source == PageSource::Store {
             self.missed_bytes = self.missed_bytes.saturating_add(bytes.max(BLOCK_BYTES));
@@ -80,8 +80,8 @@ impl Reader {
         if !self.is_replay() || has_enough || is_reading || AHEAD_BYTES_MAX < bytes {
             return None;
         }
-        let turnover = inserted_bytes.saturating_sub(self.inserted_bytes);
-        (self.entries_ahead, self.inserted_bytes) = (wanted, inserted_bytes);
+        let turnover = passed_bytes.saturating_sub(self.passed_bytes);
+        (self.entries_ahead, self.passed_bytes) = (wanted, passed_bytes);
         if turnover <= TURNOVER_BYTES_MAX { Some(wanted) } else { None }
     }
 }

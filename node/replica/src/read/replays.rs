@@ -1,14 +1,11 @@
 //! Reads ahead for a [replay](super::readers) while its last page is sent.
-//!
-//! The first megabytes of a replay pass through the block cache like any other read, so a range that is read often gets into that
-//! cache. The rest passes through the [buffer](super::replay_buffer).
 
 use millstream_node_world::spawn;
 use millstream_streams::{Blocks, Entry, EntryId, RangeQuery};
 use tokio::sync::watch;
 
 use super::readers::{AHEAD_BYTES_MAX, PageSource, Reader};
-use super::replay_buffer::Buffered;
+use crate::checkpoint::blocks::Queried;
 use crate::handle::Reads;
 use crate::shared::Shared;
 
@@ -23,7 +20,7 @@ fn rest_of(range: &RangeQuery, last: EntryId, count: usize) -> Option<RangeQuery
 
 impl Reads<'_> {
     /// Returns true if the range continues a replay, after waiting for the blocks that are being read ahead for it. Such a range
-    /// should be read from the [`cached_blocks`](Self::cached_blocks), or else from the [`replay_blocks`](Self::replay_blocks).
+    /// should be read from the [`cached_blocks`](Self::cached_blocks), or else from the [`query_blocks`](Self::query_blocks).
     pub async fn join_replay(self, range: &RangeQuery) -> bool {
         let Some(reader) = self.replica.inner.readers.find(range).filter(Reader::is_replay) else { return false };
         if let Some(mut job) = reader.job {
@@ -31,12 +28,6 @@ impl Reads<'_> {
             let _ = job.changed().await;
         }
         true
-    }
-
-    /// All stored blocks, for a replay. Reading them blocks, and does not displace those in the cache.
-    pub fn replay_blocks(self) -> impl Blocks {
-        let shared = &self.replica.inner.shared;
-        Buffered(&shared.blocks, &shared.replay_buffer)
     }
 
     /// Notes the first entries of a range that has more, and begins to read ahead if they belong to a replay. Does not block.
@@ -47,10 +38,10 @@ impl Reads<'_> {
         if known.is_none() && source == PageSource::Memory {
             return;
         }
-        let inserted_bytes = inner.shared.replay_buffer.inserted_bytes();
-        let mut reader = known.unwrap_or(Reader::new(inserted_bytes));
+        let passed_bytes = inner.shared.blocks.passed_bytes();
+        let mut reader = known.unwrap_or(Reader::new(passed_bytes));
         let bytes = page.iter().map(|entry| entry.fields.packed_len() + ENTRY_OVERHEAD_BYTES).sum();
-        if let Some(count) = reader.advance(page.len(), bytes, source, inserted_bytes)
+        if let Some(count) = reader.advance(page.len(), bytes, source, passed_bytes)
             && let Some(rest) = rest_of(range, last.id, count)
         {
             reader.job = self.start_reading(rest);
@@ -58,7 +49,7 @@ impl Reads<'_> {
         inner.readers.put(range, last.id, reader);
     }
 
-    /// Reads a range into the buffer on another thread, unless queries use all threads for the store. The result is closed afterwards.
+    /// Reads a range into the cache on another thread, unless queries use all threads for the store. The result is closed afterwards.
     fn start_reading(self, range: RangeQuery) -> Option<watch::Receiver<()>> {
         let inner = &self.replica.inner;
         let permit = inner.disk_reads.clone().try_acquire_owned().ok()?;
@@ -79,7 +70,7 @@ fn read_ahead(shared: &Shared, range: &RangeQuery) {
     let mut bytes = 0;
     for (key, entries) in plan.stored_blocks() {
         // The query that needs the block gets the same error.
-        let Ok(block) = Buffered(&shared.blocks, &shared.replay_buffer).get(key, entries) else { return };
+        let Ok(block) = Queried(&shared.blocks).get(key, entries) else { return };
         bytes += block.heap_bytes();
         if AHEAD_BYTES_MAX < bytes {
             return;
@@ -106,12 +97,11 @@ mod tests {
         let reads = node.replica.reads();
         let mut sources = Vec::new();
         loop {
-            let is_replay = reads.join_replay(&range).await;
+            reads.join_replay(&range).await;
             let plan = node.replica.with_state(|state| state.range(&range));
             let (page, source) = match plan.run(&reads.cached_blocks(), usize::MAX) {
                 Ok(page) => (page, PageSource::Memory),
-                Err(_) if is_replay => (plan.run(&reads.replay_blocks(), usize::MAX).unwrap(), PageSource::Store),
-                Err(_) => (plan.run(&*node.shared().blocks, usize::MAX).unwrap(), PageSource::Store),
+                Err(_) => (plan.run(&reads.query_blocks(), usize::MAX).unwrap(), PageSource::Store),
             };
             assert_eq!(page.entries.len(), ENTRIES_PER_MIB);
             sources.push(source);
@@ -124,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replay_is_read_ahead_and_only_its_beginning_enters_the_cache() {
+    async fn a_replay_is_read_ahead_and_only_its_end_stays_in_the_cache() {
         let node = SingleNode::start().await;
         let shared = node.shared();
         node.append_large("orders", 30).await;
@@ -132,13 +122,10 @@ mod tests {
         let plan = node.replica.with_state(|state| state.range(&all("orders", false, 1_000)));
         for range in [all("orders", false, ENTRIES_PER_MIB as u32), all("orders", true, ENTRIES_PER_MIB as u32)] {
             drop(shared.blocks.replace(shared.blocks.store()));
-            shared.replay_buffer.clear();
             let expected = [vec![PageSource::Store; 8], vec![PageSource::Memory; 22]].concat();
             assert_eq!(read_pages(&node, range).await, expected);
             let is_cached = |(key, entries): &_| Cached(&shared.blocks).get(*key, *entries).is_ok();
-            // A page also needs the block after it, to know that there are more entries.
-            assert_eq!(plan.stored_blocks().filter(is_cached).count(), 8 * ENTRIES_PER_MIB + 1);
-            assert_eq!(shared.replay_buffer.bytes() >> 20, 15);
+            assert_eq!(plan.stored_blocks().filter(is_cached).count() / ENTRIES_PER_MIB, 15);
         }
         node.stop().await;
     }

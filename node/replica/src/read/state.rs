@@ -9,7 +9,7 @@ use millstream_streams::{BlockKey, Blocks, ClusterLimits, State};
 use tokio::sync::{Semaphore, watch};
 
 use super::barrier;
-use super::replay_buffer::InMemory;
+use crate::checkpoint::blocks::{Cached, Queried};
 use crate::handle::{Reads, Replica};
 use crate::integrity::scrub;
 use crate::outcome::{Freshness, Leadership, Unavailable};
@@ -65,8 +65,12 @@ impl Reads<'_> {
 
     /// The stored blocks that are in memory.
     pub fn cached_blocks(self) -> impl Blocks {
-        let shared = &self.replica.inner.shared;
-        InMemory(&shared.blocks, &shared.replay_buffer)
+        Cached(&self.replica.inner.shared.blocks)
+    }
+
+    /// All stored blocks, for a query. Reading them blocks, and does not displace those that commands need.
+    pub fn query_blocks(self) -> impl Blocks {
+        Queried(&self.replica.inner.shared.blocks)
     }
 
     /// Keeps the stored blocks of later clones of the state until the result is dropped. No disk space is freed meanwhile.

@@ -86,7 +86,6 @@ pub(crate) async fn install(
     let state_dir = shared.state_dir.clone();
     let store = shared.world.blocking(move || state_dir.switch_to(next).map_err(io::Error::other)).await?;
     let replaced = shared.blocks.replace(store);
-    shared.replay_buffer.clear();
     digests.clear();
     let machine = Machine::new(state, meta.last_log_id, meta.last_membership.clone());
     let index = meta.last_log_id.map_or(0, |id| id.index);

@@ -13,9 +13,8 @@ use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Operation;
 use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::listings::hide_names;
-use millstream_streams::{BlockError, Blocks, ClusterLimit, Command, Query, State};
+use millstream_streams::{BlockError, ClusterLimit, Command, Query, State};
 
-use super::replay::with_blocks_for;
 use super::{Answered, leave_runtime_for_values, run};
 use crate::long_replies::prepare_for_answer;
 use crate::{Error, LocalNode, Result, Service};
@@ -93,8 +92,7 @@ impl Service {
             move |state: &State, query: &Query| state.plan_query(query, now_ms, bytes_max as u64).map_err(Error::from);
         let run_cached = || self.run_cached(query, plan(state, query), bytes_max);
         let mut cached = if query.has_long_plan() { None } else { run_cached() };
-        let is_replay = cached.is_none() && Box::pin(self.join_replay(query)).await;
-        if is_replay {
+        if cached.is_none() && Box::pin(self.join_replay(query)).await {
             cached = run_cached();
         }
         let mut answered = match cached {
@@ -102,9 +100,8 @@ impl Service {
             None => {
                 leave_runtime_for_values(query).await;
                 let (state, owned) = (state.clone(), query.clone());
-                let reading = self.archiver.with_segments(move |replica, blocks, segments| {
-                    let read = |blocks: &dyn Blocks| run(plan(&state, &owned)?, &segments.with(blocks), bytes_max);
-                    with_blocks_for(is_replay, replica, blocks, read)
+                let reading = self.archiver.with_segments(move |replica, _, segments| {
+                    run(plan(&state, &owned)?, &segments.with(&replica.reads().query_blocks()), bytes_max)
                 });
                 Box::pin(reading).await?.inspect(|answered| self.note_page(query, answered, PageSource::Store))?
             }

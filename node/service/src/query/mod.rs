@@ -11,7 +11,6 @@ use millstream_streams::commands::values::ValueRead;
 use millstream_streams::redis::call::Executed;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan};
 
-use self::replay::with_blocks_for;
 use crate::long_replies::prepare_for_answer;
 use crate::{Error, LocalNode, Result, Service};
 
@@ -79,14 +78,14 @@ impl Service {
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         leave_runtime_for_values(query).await;
-        let is_replay = self.join_replay(query).await;
-        if is_replay && let Some(answered) = self.node().look_up_quickly(query, bytes_max) {
+        if self.join_replay(query).await
+            && let Some(answered) = self.node().look_up_quickly(query, bytes_max)
+        {
             return answered;
         }
         let owned = query.clone();
-        let reading = self.archiver.with_segments(move |replica, blocks, segments| {
-            let read = |blocks: &dyn Blocks| run_stored(replica, &segments.with(blocks), &owned, bytes_max);
-            with_blocks_for(is_replay, replica, blocks, read)
+        let reading = self.archiver.with_segments(move |replica, _, segments| {
+            run_stored(replica, &segments.with(&replica.reads().query_blocks()), &owned, bytes_max)
         });
         reading.await?.inspect(|answered| self.note_page(query, answered, PageSource::Store))
     }

@@ -1,7 +1,7 @@
 //! Tells the replica about the pages of a range, so that it can read ahead for a replay.
 
-use millstream_node_replica::{PageSource, Replica};
-use millstream_streams::{Answer, Blocks, EntryId, Query, RangeQuery, ReadFrom, StreamRead};
+use millstream_node_replica::PageSource;
+use millstream_streams::{Answer, EntryId, Query, RangeQuery, ReadFrom, StreamRead};
 
 use super::Answered;
 use crate::Service;
@@ -24,16 +24,6 @@ impl Service {
             self.replica.reads().note_page(&range, &answered.entries, source);
         }
     }
-}
-
-/// Calls `read` with the blocks for a replay, or else with `usual`.
-pub(super) fn with_blocks_for<R>(
-    is_replay: bool,
-    replica: &Replica,
-    usual: &dyn Blocks,
-    read: impl FnOnce(&dyn Blocks) -> R,
-) -> R {
-    if is_replay { read(&replica.reads().replay_blocks()) } else { read(usual) }
 }
 
 /// The range of a query that reads the entries of one stream from a given id on.
