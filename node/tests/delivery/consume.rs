@@ -13,7 +13,7 @@ use tonic::{Request, Status, Streaming};
 
 use crate::api::support::check_refused;
 use crate::resp::support::{Redis, with_resp};
-use crate::support::{Cluster, channel, run};
+use crate::support::{Cluster, channel, client_address, run, with_stable_leader};
 
 struct Call {
     requests: mpsc::UnboundedSender<pb::ConsumeRequest>,
@@ -115,6 +115,27 @@ async fn prepare(cluster: &Cluster, node: u64, policy: &str, entries: u64) -> Re
         redis.ask(&format!("XADD s {id} field value")).await;
     }
     redis
+}
+
+#[test]
+fn a_follower_sends_a_worker_to_the_leader_only_if_that_is_one_of_its_endpoints() {
+    let cluster = Cluster::start(3, with_stable_leader);
+    let leader = cluster.leader();
+    cluster.converged();
+    let follower = leader % 3 + 1;
+    let (of_leader, of_follower) = (client_address(leader), client_address(follower));
+    let consume = async |node, endpoints: &str| {
+        let mut request = Request::new(tokio_stream::pending::<pb::ConsumeRequest>());
+        request.metadata_mut().insert("millstream-endpoints", endpoints.parse().expect("ASCII"));
+        DeliveryServiceClient::new(channel(cluster.network.clone(), node)).consume(request).await
+    };
+    run(async {
+        let both = format!("{of_follower},{of_leader}");
+        let expected = [("leader_address", &of_leader[..]), ("leader_id", &leader.to_string())];
+        check_refused(consume(follower, &both).await, "NOT_LEADER", &expected);
+        assert!(consume(leader, &both).await.is_ok());
+        assert!(consume(follower, &of_follower).await.is_ok());
+    });
 }
 
 #[test]

@@ -16,7 +16,7 @@ use futures::StreamExt;
 use futures::future::ready;
 use millstream_node_access::Caller;
 use millstream_node_admin::Admin;
-use millstream_node_service::{Blocking, Committed, Error, Freshness, Obstacle, Unavailable};
+use millstream_node_service::{Blocking, Committed, Error, Freshness, LeaderHint, Leadership, Obstacle, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
@@ -43,6 +43,9 @@ use super::response::{self, Payloads};
 use super::{advice, credentials, delivery};
 
 pub(super) const PATH: &str = "/millstream.v1.DeliveryService/Consume";
+
+/// On a call: the addresses, separated by commas, at which the client would rather consume if one is the leader's.
+const ENDPOINTS: &str = "millstream-endpoints";
 
 const WINDOW_BYTES_DEFAULT: u64 = 16 << 20;
 /// How long one group read waits for entries. The next one follows at once.
@@ -78,16 +81,26 @@ pub(super) fn handler(admin: &Admin, request_bytes_max: usize, stopping: watch::
         let api = api.clone();
         let stopping = stopping.clone();
         let consume = tower::service_fn(move |request: Request<Streaming<Bytes>>| {
-            ready(credentials::of(&request).map(|caller| {
+            ready(credentials::of(&request).and_then(|caller| {
+                if let Some(leader) = leader_to_prefer(&api, &request) {
+                    return Err(ApiError::not_leader(leader).into());
+                }
                 let (responses, sent) = mpsc::channel(RESPONSES_MAX);
                 let requests = Requests { messages: request.into_inner(), bytes_max: request_bytes_max };
                 spawn(serve(api.clone(), caller, requests, responses, stopping.clone()));
-                Response::new(ReceiverStream::new(sent))
+                Ok(Response::new(ReceiverStream::new(sent)))
             }))
         });
         let mut grpc = codec::server().max_decoding_message_size(request_bytes_max);
         Box::pin(async move { Ok::<_, Infallible>(grpc.streaming(consume, request).await) })
     })
+}
+
+/// The leader, if this node follows it and the client would rather go there. That saves each job two messages between nodes.
+fn leader_to_prefer<T>(api: &Api, request: &Request<T>) -> Option<LeaderHint> {
+    let endpoints = request.metadata().get(ENDPOINTS)?.to_str().ok()?;
+    let Leadership::Follower { leader } = api.service.node().leadership() else { return None };
+    endpoints.split(',').any(|address| !address.is_empty() && address == leader.client_address).then_some(leader)
 }
 
 async fn serve(
