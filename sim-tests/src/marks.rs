@@ -37,6 +37,7 @@ pub const FREQUENT: &[&str] = &[
     "entry_taken_over",
     "resp_answered",
     "lease_expired",
+    "read_followed_append",
 ];
 
 /// Marks that a long sweep must contain, beside the [`FREQUENT`] ones and each of the [`ACTIONS`].

@@ -4,6 +4,7 @@ mod calls;
 mod capacity;
 mod consume;
 mod defaults;
+mod early_reads;
 mod group_reads;
 mod redis;
 mod schedules;

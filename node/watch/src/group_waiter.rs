@@ -6,6 +6,7 @@ use std::sync::Arc;
 use millstream_streams::{GroupName, Key, StreamName, ValueType};
 use tokio::sync::Notify;
 
+use super::demand::{Demand, Offer};
 use super::queues::QueuedWaiter;
 use super::registry::Watch;
 
@@ -29,7 +30,7 @@ pub struct GroupWaiter {
 impl Watch {
     /// Registers a waiter for the elements of lists or of sorted sets. It ignores what [`GroupWaiter::begin_check`] returns.
     pub fn element_waiter(self: &Arc<Self>, kind: ValueType, keys: &[Key]) -> GroupWaiter {
-        self.group_waiter(&GroupName::of_type(kind), keys, false)
+        self.group_waiter(&GroupName::of_type(kind), keys, false, Demand { entries: 0, is_awaited: false })
     }
 
     /// Returns true if there is any waiter for elements or for the entries of a group.
@@ -73,6 +74,7 @@ impl Watch {
         group: &GroupName,
         streams: impl IntoIterator<Item = &'a StreamName>,
         claims: bool,
+        demand: Demand,
     ) -> GroupWaiter {
         let streams: Arc<BTreeSet<StreamName>> = Arc::new(streams.into_iter().cloned().collect());
         let notify = Arc::new(Notify::new());
@@ -84,6 +86,9 @@ impl Watch {
             streams: streams.clone(),
             notify: notify.clone(),
             claims,
+            demand,
+            offer: None,
+            is_reading: false,
             woken: false,
             undecided: None,
             turn: turn.clone(),
@@ -97,6 +102,34 @@ impl Watch {
 }
 
 impl GroupWaiter {
+    /// To be called before each check. Returns true if the waiter has an [offer](Self::take_offer).
+    pub fn ask_for_offer(&self) -> bool {
+        let queues = &mut self.watch.waiting().queues;
+        if let Some(waiter) = queues.waiter(self.ticket) {
+            waiter.is_reading = false;
+        }
+        for stream in &*self.streams {
+            queues.make_offers(stream, &self.group, None);
+        }
+        queues.waiter(self.ticket).is_some_and(|waiter| waiter.offer.is_some())
+    }
+
+    /// Returns the offer that the waiter has. No other waiter is offered its entries.
+    pub fn take_offer(&self) -> Option<Offer> {
+        self.watch.waiting().queues.waiter(self.ticket)?.offer.take()
+    }
+
+    /// The waiter has proposed a read: the waiters behind it may continue.
+    pub fn proposed(&self) {
+        let queues = &mut self.watch.waiting().queues;
+        if let Some(waiter) = queues.waiter(self.ticket) {
+            waiter.is_reading = true;
+            // One that another thread has just made would keep its append waiting.
+            waiter.offer = None;
+        }
+        queues.decided(self.ticket);
+    }
+
     /// To be called before each read of the state: changes from now on wake the waiter again. Returns the stream whose
     /// group was deleted since the registration, if there is one. A group of that name may exist again, but it is
     /// another group.
@@ -169,6 +202,9 @@ impl Drop for GroupWaiter {
         let queues = &mut waiting.queues;
         queues.decided(self.ticket);
         let woken = queues.remove(self.ticket);
+        for stream in &*self.streams {
+            queues.make_offers(stream, &self.group, None);
+        }
         if !woken && !self.wake_unused {
             return;
         }

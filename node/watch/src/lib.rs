@@ -3,7 +3,8 @@
 //! - A [`Reader`] waits for new entries in any of its streams. A new entry wakes every reader of its stream.
 //! - A [`GroupWaiter`] waits for entries that its consumer group can deliver. Each group of a stream has a queue (FIFO); as
 //!   many waiters are woken as there are new entries. Released pending entries wake only waiters that claim,
-//!   unless the group has a policy. Blocking pops use the same queues.
+//!   unless the group has a policy. Blocking pops use the same queues. On the leader, an append wakes these waiters before its
+//!   commit: see `offers`.
 //!
 //! Both register *before* they read the state, so a change between the read and the wait is not missed.
 //!
@@ -18,8 +19,10 @@
 
 mod attempts;
 mod channels;
+mod demand;
 mod group_waiter;
 mod mailbox;
+mod offers;
 mod permits;
 mod places;
 mod queues;
@@ -30,8 +33,10 @@ mod tests;
 
 pub use attempts::Attempt;
 pub use channels::{Channels, Subscriber};
+pub use demand::{Awaited, Demand, Offer};
 pub use group_waiter::GroupWaiter;
 pub use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
+pub use offers::Unapplied;
 pub use permits::{Full, Permit};
 pub use reader::Reader;
 pub use registry::Watch;

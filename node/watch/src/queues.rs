@@ -1,10 +1,12 @@
 //! The queues of group readers: one for each group of each stream, ordered by ticket.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use millstream_streams::{GroupName, StreamName};
 use tokio::sync::Notify;
+
+use super::demand::{Demand, Offer, Unoffered};
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
@@ -18,6 +20,8 @@ pub(super) struct Queues {
     pub(super) wakes: u64,
     /// Notified when a waiter is no longer undecided.
     pub(super) decision: Arc<Notify>,
+    /// The number of the next command whose entries are offered.
+    pub(super) offered_commands: u64,
     /// How often a waiter was looked up: the tests measure the cost of an operation by it.
     #[cfg(test)]
     pub(super) lookups: u64,
@@ -38,6 +42,8 @@ pub(super) struct Queue {
     waiting_for_turn: BTreeSet<u64>,
     /// The group was moved back since the last append, so there may be entries for all waiters.
     has_backlog: bool,
+    /// In the order of the log. They keep the queue, because a worker's next read usually follows at once.
+    pub(super) unoffered: VecDeque<Unoffered>,
 }
 
 #[derive(Debug)]
@@ -47,6 +53,11 @@ pub(super) struct QueuedWaiter {
     pub(super) notify: Arc<Notify>,
     /// Wants released pending entries as well as new ones.
     pub(super) claims: bool,
+    pub(super) demand: Demand,
+    /// It has not seen this offer yet.
+    pub(super) offer: Option<Offer>,
+    /// It has proposed a read, and has not looked at the state since.
+    pub(super) is_reading: bool,
     /// Woken, and has not read the state since.
     pub(super) woken: bool,
     /// Woken, and has neither asked for a delivery nor found that there is nothing to deliver. The waiters behind it wait
@@ -67,10 +78,14 @@ impl Queue {
     }
 
     fn remove(&mut self, ticket: u64) {
-        let Self { all, asleep, asleep_claiming, undecided, waiting_for_turn, has_backlog: _ } = self;
+        let Self { all, asleep, asleep_claiming, undecided, waiting_for_turn, has_backlog: _, unoffered: _ } = self;
         for tickets in [all, asleep, asleep_claiming, undecided, waiting_for_turn] {
             tickets.remove(&ticket);
         }
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        !self.all.is_empty() || !self.unoffered.is_empty()
     }
 
     /// Whether a ticket has to wait for its turn. If so, [`Queue::decided`] will return it.
@@ -118,7 +133,7 @@ impl Queues {
             let Some(groups) = self.queues.get_mut(stream) else { continue };
             if let Some(queue) = groups.get_mut(&waiter.group) {
                 queue.remove(ticket);
-                if queue.all.is_empty() {
+                if !queue.is_used() {
                     groups.remove(&waiter.group);
                 }
             }

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use millstream_streams::{Change, GroupName, StreamName};
+use tokio::sync::oneshot;
 
 use super::*;
+
+const ONE_ENTRY: Demand = Demand { entries: 1, is_awaited: true };
 
 fn stream(name: &str) -> StreamName {
     StreamName::new(name).unwrap()
@@ -25,11 +28,11 @@ fn is_woken(waiter: &GroupWaiter) -> bool {
 
 fn queue(watch: &Arc<Watch>, group_name: &str, streams: &[&str]) -> GroupWaiter {
     let streams: Vec<_> = streams.iter().map(|name| stream(name)).collect();
-    watch.group_waiter(&group(group_name), &streams, false)
+    watch.group_waiter(&group(group_name), &streams, false, ONE_ENTRY)
 }
 
 fn claiming(watch: &Arc<Watch>, group_name: &str, name: &str) -> GroupWaiter {
-    watch.group_waiter(&group(group_name), &[stream(name)], true)
+    watch.group_waiter(&group(group_name), &[stream(name)], true, ONE_ENTRY)
 }
 
 fn released(name: &str, group_name: &str, entries: u64) -> [Change; 1] {
@@ -273,4 +276,58 @@ fn a_waiter_costs_the_same_however_many_there_are() {
     let few = costs(10);
     assert!(few.iter().all(|lookups| (1..=12).contains(lookups)), "{few:?}");
     assert_eq!([costs(1_000), costs(10_000)], [few, few]);
+}
+
+/// Also returns what resolves when the append waits for no more reads.
+fn offer(watch: &Arc<Watch>, name: &str, entries: usize) -> (Unapplied, oneshot::Receiver<()>) {
+    let (awaited, reads) = oneshot::channel();
+    let entries = watch.awaited_entries(vec![stream(name); entries].iter());
+    (watch.offer(entries, Arc::new(awaited)), reads)
+}
+
+#[test]
+fn entries_are_offered_to_as_many_waiters_as_they_need() {
+    let watch = Watch::new(10);
+    let large = Demand { entries: 5, is_awaited: true };
+    let (first, second) = (queue(&watch, "g", &["s"]), watch.group_waiter(&group("g"), &[stream("s")], false, large));
+    let (third, other_group) = (queue(&watch, "g", &["s"]), queue(&watch, "h", &["s"]));
+    assert!(watch.awaited_entries([stream("t")].iter()).is_empty());
+    let (unapplied, mut reads) = offer(&watch, "s", 6);
+    assert_eq!([&first, &second, &third, &other_group].map(is_woken), [true, true, false, true]);
+    let offers = [&first, &second, &third, &other_group].map(GroupWaiter::take_offer);
+    assert_eq!(offers.each_ref().map(Option::is_some), [true, true, false, true]);
+    assert!((&mut reads).now_or_never().is_none(), "the append waits for the reads");
+    drop(offers);
+    assert!(reads.now_or_never().is_some());
+    drop((first, second, third, other_group, unapplied));
+    check_empty(&watch);
+}
+
+#[test]
+fn an_offer_does_not_pass_a_waiter_whose_read_may_be_empty() {
+    let watch = Watch::new(10);
+    let (first, second) = (queue(&watch, "g", &["s"]), queue(&watch, "g", &["s"]));
+    first.proposed();
+    let (_unapplied, reads) = offer(&watch, "s", 1);
+    assert!(!second.ask_for_offer() && reads.now_or_never().is_some());
+    assert!(first.ask_for_offer(), "its read was empty");
+    first.proposed();
+    let _later = offer(&watch, "s", 1);
+    drop(first);
+    assert!(is_woken(&second) && second.take_offer().is_some());
+}
+
+#[test]
+fn a_read_that_arrives_after_an_append_gets_one_offer_until_the_append_is_applied() {
+    let watch = Watch::new(10);
+    let earlier = queue(&watch, "g", &["s"]);
+    earlier.proposed();
+    let (unapplied, _) = offer(&watch, "s", 2);
+    drop(earlier);
+    let next = queue(&watch, "g", &["s"]);
+    assert!(next.ask_for_offer() && next.take_offer().is_some());
+    drop(unapplied);
+    assert!(!next.ask_for_offer());
+    drop(next);
+    check_empty(&watch);
 }

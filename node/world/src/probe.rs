@@ -94,6 +94,7 @@ pub const MARKS: [(&str, &str); 61] = [
     ("permission_renewed", "a permission was checked again, as the users had changed"),
     ("pipeline_applied", "reads and writes of any kind shared a log entry"),
     ("pipeline_divided", "a pipeline was divided, so that a waiting client got an element before the next request"),
+    ("read_followed_append", "a group read was proposed before the append that it waited for was committed"),
     ("readdressed", "a member's peer address was changed"),
     ("reads_shared_entry", "group reads with their own request ids shared a log entry"),
     ("release_recorded", "a node of a standby stored a step of its release"),

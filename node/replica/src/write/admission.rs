@@ -145,6 +145,11 @@ impl Admission {
         self.queue().window.last_commit.elapsed()
     }
 
+    /// The approximate time of the fastest recent commit.
+    pub(crate) fn shortest_commit(&self) -> Duration {
+        self.queue().window.shortest
+    }
+
     /// Counts commands that have succeeded without a log entry as a commit for [`since_commit`](Self::since_commit).
     pub(crate) fn note_success(&self) {
         self.queue().window.last_commit = Instant::now();

@@ -30,7 +30,8 @@ impl Writes<'_> {
         let Some(outcome) = self.try_on_clone(submitted) else { return Ok(None) };
         if let Some(request) = submitted.request {
             let command = RecordRefusal::new(request, &submitted.command, &outcome).into();
-            let recorded = self.propose_whole(Submitted { request: None, command, ..*submitted }, None);
+            let recorded =
+                self.propose_whole(Submitted { request: None, command, awaited: Vec::new(), ..*submitted }, None);
             if recorded.await?.outcome != Ok(Reply::RefusalRecorded(RefusalRecorded { is_new: true })) {
                 return Ok(None);
             }

@@ -5,6 +5,7 @@
 
 pub(super) mod admission;
 pub(super) mod clone;
+mod early_reads;
 mod first_version;
 mod full_streams;
 pub(super) mod order;

@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use millstream_node_network::Execute;
+use millstream_node_watch::Awaited;
 use millstream_node_world::{ComputePool, spawn};
 use millstream_streams::limits::SHARED_READS_MAX;
 use millstream_streams::{Command, Key, RequestId, Takes};
@@ -42,13 +43,16 @@ impl Writes<'_> {
     /// Proposes a valid command and waits until it is applied here. The first poll gives it its place in the queue, unless it has
     /// thousands of operations.
     pub async fn submit(self, call: Execute<'_>) -> Result<Committed, Unavailable> {
+        self.submit_awaited(call, None).await
+    }
+
+    /// Like [`submit`](Self::submit), for a read for which an append may wait.
+    pub async fn submit_awaited(self, call: Execute<'_>, awaited: Option<Awaited>) -> Result<Committed, Unavailable> {
         let Execute { request, users_at, queue_timeout, .. } = call;
         let command = clone_in_steps(call.command).await;
-        self.replica
-            .inner
-            .queues
-            .send(Submitted { request, command, users_at, queue_timeout, keeps_clock: false })
-            .await
+        let awaited = awaited.into_iter().collect();
+        let submitted = Submitted { request, command, users_at, queue_timeout, keeps_clock: false, awaited };
+        self.replica.inner.queues.send(submitted).await
     }
 
     /// Waits for a turn. Other commands wait until it is used or dropped. Fails if this node stops.
@@ -110,7 +114,8 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
             if !order.reads.is_empty() && requests.is_empty() {
                 // Lets the other readers submit their commands.
                 tokio::task::yield_now().await;
-                if requests.is_empty() && order.in_progress.len() <= FEW_ENTRIES {
+                let is_awaited = || order.reads.iter().any(|(read, _)| !read.awaited.is_empty());
+                if requests.is_empty() && (order.in_progress.len() <= FEW_ENTRIES || is_awaited()) {
                     order.start_reads();
                 }
             }
@@ -217,6 +222,8 @@ impl Order<'_> {
     }
 
     async fn drain(&mut self) {
+        // Meanwhile, no read can join the commit of an append.
+        let _no_reads = self.replica.inner.proposer.expect_no_reads();
         while self.in_progress.next().await.is_some() {}
     }
 

@@ -1,6 +1,7 @@
 //! Proposes a command: checks that it may enter the log, adds the leader's time, and waits until it is applied.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node_types::Proposal;
@@ -69,7 +70,7 @@ impl<'a> Writes<'a> {
         submitted: Submitted,
         on_queued: Option<oneshot::Sender<()>>,
     ) -> Result<Committed, Unavailable> {
-        let Submitted { request, command, users_at, queue_timeout, keeps_clock } = submitted;
+        let Submitted { request, command, users_at, queue_timeout, keeps_clock, awaited } = submitted;
         let inner = &*self.replica.inner;
         if !*inner.ready.borrow() || self.replica.standby().delays(&command) {
             return Err(Unavailable::NotReady);
@@ -114,6 +115,7 @@ impl<'a> Writes<'a> {
             return Ok(Committed::refused(refusal));
         }
         let name = command.name();
+        let awaited_entries = self.awaited_entries(&command);
         let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
         let mut entries = if is_large {
             Box::pin(self.encode_in_parts(proposal)).await?
@@ -126,9 +128,12 @@ impl<'a> Writes<'a> {
         };
         // openraft now appends the entry to the log and replicates it. It answers when a majority has synced the entry, and the state
         // machine of this node has applied it.
-        let written = inner.proposer.propose(entries, last);
-        drop(on_queued);
+        let (reads_awaited, reads) = (!awaited_entries.is_empty()).then(oneshot::channel).unzip();
+        let written = inner.proposer.propose(entries, last, reads);
+        drop((on_queued, awaited));
+        let unapplied = reads_awaited.map(|reads| inner.shared.watch.offer(awaited_entries, Arc::new(reads)));
         let written = if is_large { Box::pin(inner.shared.busy.during(written)).await } else { written.await };
+        drop(unapplied);
         let response = match written {
             Ok(Ok(response)) => response,
             // The node stops cleanly.

@@ -3,7 +3,7 @@
 //! A round of replication costs each node a message, a sync and several wake-ups, however few entries it has: as much
 //! as twenty small commands. openraft starts a round for whatever has arrived. So proposals wait here while earlier
 //! ones are being committed, and share the next round. Each is still a log entry of its own. A single proposal is
-//! passed on at once.
+//! passed on at once, unless it is an append that has woken group reads: those join its round.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use millstream_node_types::{Proposal, TypeConfig};
 use millstream_node_world::spawn;
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::raft::{WriteOption, WriteResponse, WriteResult};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::state_machine::Raft;
@@ -31,37 +31,69 @@ const IDLE_YIELDS: u32 = 3;
 /// The log id and the outcome of a proposal, or why openraft has none.
 pub(crate) type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// The earlier parts of a large proposal, its last or only log entry, and its caller.
-type Queued = (Vec<Proposal>, Proposal, oneshot::Sender<Written>);
+/// Resolves when the reads that are to share the round of an append are in the queue.
+type Reads = oneshot::Receiver<()>;
+/// The earlier parts of a large proposal, its last or only log entry, its caller, and its reads.
+type Queued = (Vec<Proposal>, Proposal, oneshot::Sender<Written>, Option<Reads>);
 type Queue = mpsc::UnboundedReceiver<Queued>;
 /// The results of the proposals of one round, in their order.
 type Results = BoxStream<'static, Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>>;
 
 /// The queue of proposals. [`admission`](super::admission) limits its length.
-pub(crate) struct Proposer(mpsc::UnboundedSender<Queued>);
+pub(crate) struct Proposer {
+    queue: mpsc::UnboundedSender<Queued>,
+    /// False while no read can be proposed.
+    expects_reads: watch::Sender<bool>,
+}
+
+/// See [`Proposer::expect_no_reads`].
+pub(super) struct NoReads<'a>(&'a Proposer);
+
+impl Drop for NoReads<'_> {
+    fn drop(&mut self) {
+        self.0.expects_reads.send_replace(true);
+    }
+}
 
 impl Proposer {
     /// Starts the task that passes on the proposals. It ends when this is dropped. `timeout` limits the wait for a commit.
     pub(crate) fn start(raft: Raft, timeout: Duration) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
+        let (expects_reads, expectation) = watch::channel(true);
         spawn(async move {
-            run(|proposals| raft.client_write_many(proposals, WriteOption::default()), queue, timeout).await
+            run(|proposals| raft.client_write_many(proposals, WriteOption::default()), queue, expectation, timeout)
+                .await
         });
-        Self(sender)
+        Self { queue: sender, expects_reads }
     }
 
     /// Proposals enter the log in the order of these calls. The result fails if the proposal was not committed in time; it may
     /// still be. `earlier_parts` enter the log directly before the proposal.
-    pub(crate) fn propose(&self, earlier_parts: Vec<Proposal>, proposal: Proposal) -> oneshot::Receiver<Written> {
+    pub(crate) fn propose(
+        &self,
+        earlier_parts: Vec<Proposal>,
+        proposal: Proposal,
+        reads: Option<Reads>,
+    ) -> oneshot::Receiver<Written> {
         let (caller, written) = oneshot::channel();
         // Without the task, `caller` is dropped.
-        let _ = self.0.send((earlier_parts, proposal, caller));
+        let _ = self.queue.send((earlier_parts, proposal, caller, reads));
         written
+    }
+
+    /// Until the result is dropped, no round waits for reads.
+    pub(super) fn expect_no_reads(&self) -> NoReads<'_> {
+        self.expects_reads.send_replace(false);
+        NoReads(self)
     }
 }
 
-async fn run<F>(write: impl Fn(Vec<Proposal>) -> F, mut queue: Queue, timeout: Duration)
-where
+async fn run<F>(
+    write: impl Fn(Vec<Proposal>) -> F,
+    mut queue: Queue,
+    mut expects_reads: watch::Receiver<bool>,
+    timeout: Duration,
+) where
     F: Future<Output = Result<Results, Fatal<TypeConfig>>>,
 {
     let mut next = Proposals::default();
@@ -71,6 +103,13 @@ where
         next.take_queued(&mut queue);
         if is_busy {
             next.take_imminent(&mut queue).await;
+        }
+        if !next.reads.is_empty() {
+            tokio::select! {
+                biased;
+                _ = tokio::time::timeout(DELAY_MAX, next.take_reads(&mut queue)) => {}
+                _ = expects_reads.wait_for(|expects| !expects) => {}
+            }
         }
         let Proposals { proposals, callers, .. } = std::mem::take(&mut next);
         is_busy = 1 < proposals.len();
@@ -102,20 +141,22 @@ async fn answer(callers: Vec<oneshot::Sender<Written>>, results: Results) {
 struct Proposals {
     proposals: Vec<Proposal>,
     callers: Vec<oneshot::Sender<Written>>,
+    reads: Vec<Reads>,
     bytes: usize,
     /// When the first proposal has waited long enough.
     due: Option<Instant>,
 }
 
 impl Proposals {
-    fn push(&mut self, (earlier_parts, proposal, caller): Queued) {
+    fn push(&mut self, (earlier_parts, proposal, caller, reads): Queued) {
         for part in earlier_parts {
-            self.push((Vec::new(), part, oneshot::channel().0));
+            self.push((Vec::new(), part, oneshot::channel().0, None));
         }
         self.due.get_or_insert_with(|| Instant::now() + DELAY_MAX);
         self.bytes += proposal.0.len();
         self.proposals.push(proposal);
         self.callers.push(caller);
+        self.reads.extend(reads);
     }
 
     fn is_full(&self) -> bool {
@@ -154,6 +195,15 @@ impl Proposals {
         }
     }
 
+    /// Adds proposals until the appends have their reads. Cancelling it loses none.
+    async fn take_reads(&mut self, queue: &mut Queue) {
+        while let Some(reads) = self.reads.pop() {
+            // The sender is only dropped.
+            let _ = reads.await;
+            self.take_queued(queue);
+        }
+    }
+
     /// Adds proposals until the round is due. Cancelling it loses none.
     async fn fill(&mut self, queue: &mut Queue) {
         self.begin(queue).await;
@@ -184,7 +234,16 @@ mod tests {
     /// them.
     type Passed = (Vec<usize>, mpsc::UnboundedSender<u64>);
 
+    fn proposal(bytes: usize) -> Proposal {
+        Proposal(vec![0; bytes].into())
+    }
+
     fn start() -> (impl Fn(usize) -> oneshot::Receiver<Written>, mpsc::UnboundedReceiver<Passed>) {
+        let (proposer, passed) = start_proposer();
+        (move |bytes| proposer.propose(Vec::new(), proposal(bytes), None), passed)
+    }
+
+    fn start_proposer() -> (Proposer, mpsc::UnboundedReceiver<Passed>) {
         let ((sender, queue), (pass, passed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let write = move |round: Vec<Proposal>| {
             let (commit, indexes) = mpsc::unbounded_channel();
@@ -194,9 +253,29 @@ mod tests {
             };
             std::future::ready(Ok(UnboundedReceiverStream::new(indexes).map(written).boxed()))
         };
-        tokio::spawn(run(write, queue, TIMEOUT));
-        let proposer = Proposer(sender);
-        (move |bytes| proposer.propose(Vec::new(), Proposal(vec![0; bytes].into())), passed)
+        let (expects_reads, expectation) = watch::channel(true);
+        tokio::spawn(run(write, queue, expectation, TIMEOUT));
+        (Proposer { queue: sender, expects_reads }, passed)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_append_waits_for_its_read_only_briefly_and_only_if_that_can_come() {
+        for (case, round, wait) in [
+            ("comes", vec![1, 2], Duration::ZERO),
+            ("late", vec![1], DELAY_MAX),
+            ("cannot come", vec![1], Duration::ZERO),
+        ] {
+            let ((proposer, mut passed), began) = (start_proposer(), Instant::now());
+            let (awaited, reads) = oneshot::channel();
+            let _append = proposer.propose(Vec::new(), proposal(1), Some(reads));
+            tokio::task::yield_now().await;
+            assert!(passed.is_empty());
+            let _no_reads = (case == "cannot come").then(|| proposer.expect_no_reads());
+            if case == "comes" {
+                drop((proposer.propose(Vec::new(), proposal(2), None), awaited));
+            }
+            assert_eq!((passed.recv().await.unwrap().0, began.elapsed()), (round, wait), "{case}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

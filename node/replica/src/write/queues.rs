@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use millstream_node_watch::Awaited;
 use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -17,12 +18,14 @@ pub(crate) struct Submitted {
     pub(super) queue_timeout: Option<Duration>,
     /// The command does not advance the state's clock.
     pub(super) keeps_clock: bool,
+    /// The appends that wait for this read, so that it shares their commit.
+    pub(super) awaited: Vec<Awaited>,
 }
 
 impl Submitted {
     /// A command of this node.
     pub(crate) fn new(command: Command, users_at: u64) -> Self {
-        Self { request: None, command, users_at, queue_timeout: None, keeps_clock: false }
+        Self { request: None, command, users_at, queue_timeout: None, keeps_clock: false, awaited: Vec::new() }
     }
 
     /// Passes the command to `send`, which fails if the task has ended, and waits for the result.

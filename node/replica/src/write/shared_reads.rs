@@ -36,6 +36,7 @@ impl Writes<'_> {
         let (requests, ids) = reads.iter().map(|(read, _)| (read.command.clone(), read.request)).unzip();
         let mut all = Submitted::new(Pipeline { requests, request_ids: Some(ids) }.into(), first.users_at);
         all.queue_timeout = reads.iter().map(|(read, _)| read.queue_timeout.unwrap_or(ADMISSION_TIME)).min();
+        all.awaited = reads.iter_mut().flat_map(|(read, _)| std::mem::take(&mut read.awaited)).collect();
         let result = tokio::select! {
             biased;
             result = self.propose_now(all, None) => result,

@@ -24,6 +24,13 @@ pub(crate) struct Presence {
     is_new: bool,
 }
 
+impl Presence {
+    /// Returns true if no follower must be asked.
+    pub(crate) fn is_certain(&self) -> bool {
+        self.follower.is_none()
+    }
+}
+
 impl Service {
     /// Must be called when the call arrives. `follower` is the node that has sent it, if it may wait.
     pub(crate) fn presence(&self, follower: Option<NodeId>) -> Presence {

@@ -6,6 +6,9 @@
 //! when it is woken. A check can be outdated. If the entries that it found are gone, the log gets an empty delivery. If
 //! it finds no entries, the leader confirms that after a read barrier.
 //!
+//! An append wakes the call before its commit, with an [`Offer`]. The read then enters the log behind the append, and shares its commit.
+//! If the append is refused or filtered, that read is an empty delivery too.
+//!
 //! With `claim_min_idle_ms`, a read also claims pending entries that have been idle for as long, or were released. As entries
 //! become idle by time alone, such a call wakes up when the next one is due.
 //!
@@ -19,7 +22,8 @@ use std::time::Duration;
 use millstream_node_network::Committed;
 use millstream_node_network::Execute;
 use millstream_node_replica::{Freshness, Leadership, Unavailable};
-use millstream_node_watch::{Attempt, GroupWaiter};
+use millstream_node_watch::{Attempt, Demand, GroupWaiter, Offer};
+use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
     Availability, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, RequestId, State, StreamName,
 };
@@ -56,7 +60,10 @@ impl Service {
             true => {
                 let streams = call.streams.iter().map(|read| &read.stream);
                 let claims = call.claim_min_idle_ms.is_some();
-                Some(self.replica.watch().group_waiter(&call.group, streams, claims))
+                let entries = if call.count == 0 { COUNT_MAX } else { call.count }.into();
+                // A follower must first answer, which may take as long as a commit on a fast disk.
+                let is_awaited = presence.is_certain() || self.replica.writes().has_slow_commits();
+                Some(self.replica.watch().group_waiter(&call.group, streams, claims, Demand { entries, is_awaited }))
             }
             false => None,
         };
@@ -65,6 +72,7 @@ impl Service {
         // Registered when this call begins to wait.
         let mut attempt: Option<Attempt> = None;
         let mut is_fresh = false;
+        let mut offer: Option<Offer> = None;
         // Entries that were due before this time could not be claimed, as they have been deleted. The state shows that only
         // after reading their blocks.
         let mut claimed_until_ms: Option<u64> = None;
@@ -73,8 +81,10 @@ impl Service {
             let leadership_changed = self.replica.leader().changed();
             // A barrier may have succeeded although this node became a follower meanwhile.
             self.require_leader()?;
+            let has_offer = waiter.as_ref().is_some_and(GroupWaiter::ask_for_offer) || offer.is_some();
             let is_ready = || {
-                let found = self.replica.with_state(|state| check(state, call, identity.as_ref(), claimed_until_ms));
+                let found =
+                    self.replica.with_state(|state| check(state, call, identity.as_ref(), claimed_until_ms, has_offer));
                 found.is_ok_and(|found| found.has_effect(self.replica.time().stamp_ms()))
             };
             let may_take = self.may_take(&mut presence, is_ready).await?;
@@ -92,12 +102,16 @@ impl Service {
                 }
             }
 
+            offer = waiter.as_ref().and_then(GroupWaiter::take_offer).or(offer);
             let now_ms = self.replica.time().stamp_ms();
             let found = self.replica.with_state(|state| {
                 consumer_times::note(state, call, now_ms);
-                check(state, call, identity.as_ref(), claimed_until_ms)
+                check(state, call, identity.as_ref(), claimed_until_ms, offer.is_some())
             });
             let has_effect = found.as_ref().is_ok_and(|found| found.has_effect(now_ms));
+            if !has_effect {
+                offer = None;
+            }
             if !has_effect && !is_fresh {
                 // This state may be older than an acknowledged write.
                 self.barrier(Freshness::Linearizable).await?;
@@ -113,7 +127,8 @@ impl Service {
             }
             if has_effect {
                 let command = call.clone().into();
-                let done = self.propose_in_turn(Execute::new(identity, &command, users_at), waiter.as_ref()).await?;
+                let read = Execute::new(identity, &command, users_at);
+                let done = self.propose_in_turn(read, waiter.as_ref(), offer.take()).await?;
                 let is_empty = match &done.outcome {
                     // The read has only filtered, deferred or held back entries. Others may follow them.
                     Ok(Reply::Delivered(delivered)) if delivered.is_empty() && delivered.more && found.has_policy => {
@@ -175,12 +190,21 @@ impl Service {
         }
     }
 
-    async fn propose_in_turn(&self, read: Execute<'_>, waiter: Option<&GroupWaiter>) -> Result<Committed> {
-        let mut proposing = std::pin::pin!(self.replica.writes().submit(read));
+    async fn propose_in_turn(
+        &self,
+        read: Execute<'_>,
+        waiter: Option<&GroupWaiter>,
+        offer: Option<Offer>,
+    ) -> Result<Committed> {
+        if offer.is_some() {
+            self.replica.mark("read_followed_append");
+        }
+        let awaited = offer.and_then(|offer| offer.awaited);
+        let mut proposing = std::pin::pin!(self.replica.writes().submit_awaited(read, awaited));
         // The first poll fixes its order. The next call in the queue may propose its read after that.
         let made = futures::poll!(proposing.as_mut());
         if let Some(waiter) = waiter {
-            waiter.passed();
+            waiter.proposed();
         }
         Ok(match made {
             Poll::Ready(done) => done?,
@@ -230,12 +254,13 @@ impl Found {
     }
 }
 
-/// Checks whether the read would have an effect on this state.
+/// Checks whether the read would have an effect on this state, or with `has_offer` behind the appends that are in the log.
 fn check(
     state: &State,
     call: &ReadGroup,
     identity: Option<&RequestId>,
     claimed_until_ms: Option<u64>,
+    has_offer: bool,
 ) -> std::result::Result<Found, Refusal> {
     let mut found = Found::default();
     // First: the recorded outcome is the answer, even if the group has been deleted meanwhile.
@@ -252,6 +277,7 @@ fn check(
             found.only_for_others.push(stream.clone());
         }
         found.always |= matches!(availability, Availability::Entries { .. })
+            || has_offer && state.has_room_for_new_entry(stream, &call.group, &call.consumer)
             || *from != GroupReadFrom::New
             || !state.consumer_exists(stream, &call.group, &call.consumer)?;
         if let Some(min_idle_ms) = call.claim_min_idle_ms

@@ -135,6 +135,14 @@ impl State {
         self.keyspace.find_group(stream, group).map_or(0, |(_, group)| group.queue().index().turns.count_at_limit())
     }
 
+    /// Returns true if a consumer that finds no entries now could get one that is appended next.
+    pub fn has_room_for_new_entry(&self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> bool {
+        self.keyspace.find_group(stream, group).is_ok_and(|(_, group)| {
+            let consumer = group.consumers().number(consumer);
+            !group.is_stalled() && consumer.is_some_and(|consumer| 0 < group.capacity_for(consumer))
+        })
+    }
+
     /// Refuses with `GroupNotFound` and `WrongType`.
     pub fn availability(
         &self,
