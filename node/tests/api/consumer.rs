@@ -110,8 +110,9 @@ fn each_entry_is_acknowledged_once_although_the_leader_and_the_consumers_node_fa
     let leader = cluster.leader();
     run(prepare(&cluster.client([1, 2, 3]), Policy::new().lease(LONG), 60));
     let follower = leader % 3 + 1;
-    let client = cluster.client([follower, follower % 3 + 1, leader]);
-    let worker = Worker::start(&runtime, Consumer::new(&client, "s", "g", "c").concurrency(10));
+    // A consumer moves to a leader that is among its endpoints.
+    let client = cluster.client([follower, follower % 3 + 1]);
+    let worker = Worker::start(&runtime, Consumer::new(&client, "s", "g", "c").concurrency(10).prefetch(0));
     worker.permits.add_permits(10);
     worker.wait_for(&cluster, 20, 10);
 

@@ -81,7 +81,7 @@ impl Consume {
             Some(name) => Consumer::new(client, &stream, &group, name),
             None => Consumer::new(client, &stream, &group, host_name()).temporary(),
         };
-        let mut consumer = consumer.concurrency(concurrency).on_event(reporter());
+        let mut consumer = consumer.concurrency(concurrency).prefetch(0).on_event(reporter());
         if let Some(timeout) = exec_timeout {
             consumer = consumer.handler_timeout(timeout);
         }

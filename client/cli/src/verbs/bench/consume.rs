@@ -116,7 +116,7 @@ impl Workload for ConsumeAndAck {
             _ => {}
         };
         let consumer = Consumer::new(&caller.client, &self.stock.stream, GROUP, consumer_name(caller.index));
-        let consumer = consumer.concurrency(self.window).on_event(observer);
+        let consumer = consumer.concurrency(self.window).prefetch(0).on_event(observer);
         let end = tokio::time::sleep_until(caller.schedule.end.into());
         let error = tokio::select! {
             outcome = consumer.run_until(end, async |_| Ok(())) => match outcome {
