@@ -144,6 +144,12 @@ impl LocalNode<'_> {
         Ok(info.policy.and_then(|policy| policy.lease_ms))
     }
 
+    /// Returns true if the policy of a group allows only one delivery of each entry.
+    pub fn delivers_once(self, stream: &StreamName, group: &GroupName) -> bool {
+        let info = self.with_state(|state| state.policy_info(stream, group));
+        info.is_ok_and(|info| info.policy.is_some_and(|policy| policy.max_deliveries == Some(1)))
+    }
+
     /// Returns true if a quota applies to a key of these commands.
     pub fn has_quota<'c>(self, commands: impl Iterator<Item = &'c Command>) -> bool {
         let mut keys = commands.flat_map(Command::keys);

@@ -139,6 +139,21 @@ fn a_follower_sends_a_worker_to_the_leader_only_if_that_is_one_of_its_endpoints(
 }
 
 #[test]
+fn a_window_grows_unless_the_group_allows_only_one_delivery() {
+    for (deliveries, further_entries) in [(2, 4), (1, 0)] {
+        let cluster = Cluster::start(1, with_resp);
+        run(async {
+            prepare(&cluster, 1, &format!("LEASE 60000 MAXDELIVERIES {deliveries} DEADLETTER dead"), 6).await;
+            let mut call = Call::start(&cluster, 1, 2, 0).await;
+            call.receive(2, 0).await;
+            call.send(Sent::MaxEntries(100));
+            call.receive(further_entries, 0).await;
+            assert!(call.is_silent().await);
+        });
+    }
+}
+
+#[test]
 fn the_window_limits_entries_and_bytes() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

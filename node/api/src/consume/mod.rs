@@ -336,6 +336,8 @@ impl<'a> Consumer<'a> {
     /// Delivers entries until the client drains or the call ends.
     async fn deliver_all(&self) -> Result<()> {
         loop {
+            let delivers_once = self.api.service.node().delivers_once(&self.stream, &self.group);
+            self.window.lock().allow_growth(!delivers_once);
             let (count, bytes_max) = tokio::select! {
                 biased;
                 () = self.left(Phase::Delivering) => break,

@@ -12,6 +12,10 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub(super) struct Window {
     entries_max: u32,
+    /// What `entries_max` was at the start.
+    initial_entries_max: u32,
+    /// See [`Window::allow_growth`].
+    may_grow: bool,
     bytes_max: u64,
     /// By token.
     unsettled: BTreeMap<u64, Unsettled>,
@@ -52,6 +56,8 @@ impl Window {
     pub(super) fn new(entries_max: u32, bytes_max: u64) -> Self {
         Self {
             entries_max,
+            initial_entries_max: entries_max,
+            may_grow: true,
             bytes_max,
             unsettled: BTreeMap::new(),
             bytes: 0,
@@ -80,9 +86,16 @@ impl Window {
         {
             return None;
         }
-        let entries = self.entries_max.saturating_sub(self.unsettled.len() as u32);
+        let entries_max = if self.may_grow { self.entries_max } else { self.entries_max.min(self.initial_entries_max) };
+        let entries = entries_max.saturating_sub(self.unsettled.len() as u32);
         let bytes = self.bytes_max.saturating_sub(self.bytes);
         (0 < entries && 0 < bytes).then_some((entries, bytes))
+    }
+
+    /// Libraries enlarge the window of fast handlers. If a group allows only one delivery, a crash would then make dead letters of
+    /// hundreds of entries that no handler has seen.
+    pub(super) fn allow_growth(&mut self, may_grow: bool) {
+        self.may_grow = may_grow;
     }
 
     pub(super) fn len(&self) -> usize {
