@@ -66,6 +66,11 @@ def starting_at(node):
     return ENDPOINTS[node - 1 :] + ENDPOINTS[: node - 1]
 
 
+def staying_at(node):
+    """Endpoints among which a client does not recognise the leader's address."""
+    return [endpoint.replace("127.0.0.1", "localhost") for endpoint in starting_at(node)]
+
+
 def process_id(node):
     return int((FOLDER / f"{node}.pid").read_text())
 
@@ -110,8 +115,8 @@ class Case(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(client.close)
         return client
 
-    def connect_async(self, node=1, timeout=PATIENCE):
-        client = AsyncClient(Options(endpoints=starting_at(node), timeout=timeout))
+    def connect_async(self, node=1, timeout=PATIENCE, stays=False):
+        client = AsyncClient(Options(endpoints=staying_at(node) if stays else starting_at(node), timeout=timeout))
         self.addAsyncCleanup(client.close)
         return client
 

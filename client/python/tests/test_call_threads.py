@@ -69,7 +69,7 @@ class CallThreads(Case):
     def test_a_frozen_node_is_left(self):
         node = cluster.follower()
         self.addCleanup(cluster.leader)
-        with m.Client(m.Options(endpoints=cluster.starting_at(node), timeout=PATIENCE)) as client:
+        with m.Client(m.Options(endpoints=cluster.staying_at(node), timeout=PATIENCE)) as client:
             client.append(self.stream, {"n": 0})
             with cluster.frozen(node):
                 client.append(self.stream, {"n": 1})

@@ -36,7 +36,7 @@ class Package(Case):
         local = m.Options(endpoints="localhost,127.0.0.2,[::1]", user="ada", password="secret")
         for options, expected in [(allowed, "leader:1"), (local, "127.0.0.2:7420")]:
             transport = Transport(options)
-            transport.move_on(transport.address, "leader:1")
+            transport.move_on(transport.address, mock.Mock(reason=m.Reason.NOT_LEADER, metadata={"leader_address": "leader:1"}))
             self.assertEqual(transport.address, expected)
 
     def test_a_password_file_has_one_line(self) -> None:

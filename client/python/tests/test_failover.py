@@ -18,7 +18,7 @@ class Failover(Case):
             processed.append(int(delivery.text("n")))
 
         # One consumer loses its node, and the other keeps its call.
-        clients = [self.connect_async(leader), self.connect_async(cluster.follower())]
+        clients = [self.connect_async(leader), self.connect_async(cluster.follower(), stays=True)]
         consumers = [m.AsyncConsumer(client, self.stream, "g", handle, concurrency=20) for client in clients]
         running = asyncio.gather(*(consumer.run() for consumer in consumers))
         async with m.AsyncProducer(clients[0], self.stream, max_entries=50) as producer:
@@ -36,7 +36,7 @@ class Failover(Case):
         self.assertEqual((sorted(processed), self.info().in_flight), (list(range(1000)), 0))
 
     async def test_a_batch_whose_answer_is_lost_is_not_appended_twice(self):
-        unary, addresses = Transport.unary, []
+        unary, addresses, leader = Transport.unary, [], cluster.leader()
 
         async def lose_first_answer(transport, address, path, request, timeout):
             response = await unary(transport, address, path, request, timeout)
@@ -49,9 +49,9 @@ class Failover(Case):
             return response
 
         with mock.patch.object(Transport, "unary", lose_first_answer):
-            async with m.AsyncProducer(self.connect_async(), self.stream) as producer:
+            async with m.AsyncProducer(self.connect_async(leader), self.stream) as producer:
                 results = [await producer.send({"n": str(number)}) for number in range(3)]
-        self.assertEqual((addresses, self.numbers()), (cluster.ENDPOINTS[:2], [0, 1, 2]))
+        self.assertEqual((addresses, self.numbers()), (cluster.starting_at(leader)[:2], [0, 1, 2]))
         self.assertEqual([result.result() for result in results], [entry.id for entry in self.client.range(self.stream)])
 
     async def test_a_frozen_node_is_left_and_unconfirmed_results_are_repeated(self):
@@ -59,7 +59,7 @@ class Failover(Case):
         self.fill(3)
         node, processed, proceed = cluster.follower(), [], asyncio.Event()
         self.client = self.connect(cluster.leader())
-        writer, impatient = self.connect_async(node), self.connect_async(node, timeout=1)
+        writer, impatient = self.connect_async(node, stays=True), self.connect_async(node, timeout=1, stays=True)
         for client in (writer, impatient):
             await client.create_group(self.stream, "g", exist_ok=True)
 
@@ -67,7 +67,7 @@ class Failover(Case):
             processed.append((delivery.text("n"), delivery.delivery_count))
             await proceed.wait()
 
-        consumer = m.AsyncConsumer(self.connect_async(node), self.stream, "g", handle, concurrency=3)
+        consumer = m.AsyncConsumer(self.connect_async(node, stays=True), self.stream, "g", handle, concurrency=3)
         running = asyncio.create_task(consumer.run())
         await eventually(lambda: len(processed) == 3)
         with cluster.frozen(node):

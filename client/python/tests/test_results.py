@@ -112,7 +112,7 @@ class Results(Case):
         self.assertIn("operations[0]", letter.text("dead-letter-reason"))
 
     async def test_results_keep_their_order_and_free_the_window(self):
-        async with self.consuming(self.copy, self.connect_async(cluster.follower())):
+        async with self.consuming(self.copy, self.connect_async(cluster.follower(), stays=True)):
             self.fill(20)
         self.assertEqual(self.outputs(), list(range(20)))
 

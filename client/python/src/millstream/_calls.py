@@ -117,7 +117,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             if failure.reason is Reason.STREAM_FULL and not (has_key and maybe_applied):
                 raise StreamFullError(str(failure), failure.reason, failure.metadata) from None
             if failure.retryable and failure.reason not in (Reason.OVERLOADED, Reason.DISK_FULL, Reason.STREAM_FULL):
-                transport.move_on(address, failure.metadata.get("leader_address"))
+                transport.move_on(address, failure)
             pause = max(next(delays), failure.retry_delay)
             if not failure.retryable or time.monotonic() + pause >= deadline:
                 raise failure.error(maybe_applied) from None

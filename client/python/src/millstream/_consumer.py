@@ -257,10 +257,12 @@ class AsyncConsumer:
         first_deadline: float | None = began + self._timeout
         delays = pauses()
         cause: str | None = None
+        # False from a follower's refusal until a call has worked, so that a follower serves if the leader cannot be reached.
+        seeks_leader, is_redirected = True, False
         try:
             while True:
                 address = self._transport.address
-                call = self._transport.stream(address, PATH)
+                call = self._transport.stream(address, PATH, seeks_leader=seeks_leader)
                 try:
                     await self._serve(call, self._timeout if first_deadline is None else first_deadline - time.monotonic())
                 except Failure as failure:
@@ -268,11 +270,18 @@ class AsyncConsumer:
                         return
                     if failure.repeats_at_once:
                         continue
+                    if seeks_leader and self._call is None and failure.reason is Reason.NOT_LEADER:
+                        seeks_leader, is_redirected = False, True
+                        self._transport.move_on(address, failure)
+                        continue
+                    if is_redirected and first_deadline is not None:
+                        # A silent leader must not use up the time of the follower that would have served.
+                        first_deadline, is_redirected = time.monotonic() + self._timeout, False
                     is_missing = failure.reason in (Reason.STREAM_NOT_FOUND, Reason.GROUP_NOT_FOUND)
                     if is_missing or "needs a policy with a lease" in str(failure):
                         failure.add_hint(f"call declare_queue({self._start.stream!r}, {self._start.group!r}) first")
                     if self._call is not None:
-                        first_deadline, delays, began, cause = None, pauses(), time.monotonic(), None
+                        first_deadline, delays, began, cause, seeks_leader = None, pauses(), time.monotonic(), None, True
                     if failure.reason is not Reason.UNSPECIFIED:
                         cause = failure.lasting_cause()
                     elif cause and failure.retryable:
@@ -282,7 +291,7 @@ class AsyncConsumer:
                     if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
                         raise failure.error(maybe_applied=False) from None
                     self._report(failure)
-                    self._transport.move_on(address, failure.metadata.get("leader_address"))
+                    self._transport.move_on(address, failure)
                 finally:
                     call.cancel()
                     self._forget_call()

@@ -50,6 +50,12 @@ _PAGES = ("/Range", "/History", "/Read", "/ReadGroup", "/ListScheduled", "/GetSt
 
 # The metadata that name the cluster with which this client stays. The node decides.
 _CLUSTER = "millstream-cluster"
+# A follower that has forwarded a call names the leader, where calls are faster.
+_LEADER = "millstream-leader"
+# A follower refuses a call of Consume if the leader is among these addresses.
+_ENDPOINTS = "millstream-endpoints"
+# A leader that this client could not reach is not preferred for this time.
+_AVOID_SECONDS = 30.0
 
 _Metadata = tuple[tuple[str, str], ...]
 
@@ -203,19 +209,28 @@ class Transport:
         self._cluster = "new"
         self._connections: dict[str, _Connection] = {}
         self._ports: dict[str, Port] = {}
+        self._avoided_until = dict.fromkeys(self._addresses, 0.0)
         self._process = current_process()
         self._closed = False
         self._allows_overtime = options.timeout == DEFAULT_TIMEOUT
         self.address = self._addresses[0]
 
-    def move_on(self, failed: str, leader: str | None = None) -> None:
+    def move_on(self, failed: str, failure: Failure) -> None:
         """Selects the leader or the next node, unless another call has already left the node that failed."""
+        if failure.reason is Reason.UNSPECIFIED and failed in self._avoided_until:
+            self._avoided_until[failed] = time.monotonic() + _AVOID_SECONDS
         if self.address == failed:
+            leader = failure.metadata.get("leader_address")
             position = self._addresses.index(failed) if failed in self._addresses else -1
             if leader and leader != failed and self._may_send_to(leader):
                 self.address = leader
             else:
                 self.address = self._addresses[(position + 1) % len(self._addresses)]
+
+    def _preferable(self) -> list[str]:
+        """Returns the endpoints to which the client moves if it learns that they lead."""
+        now = time.monotonic()
+        return [address for address, until in self._avoided_until.items() if until <= now]
 
     def check_open(self) -> None:
         if self._closed:
@@ -342,14 +357,20 @@ class Transport:
                 connection.watch.end()
         if call.code() is not grpc.StatusCode.OK:
             raise self._failure(connection, metadata, call)
+        for key, leader in call.initial_metadata() or ():
+            if key == _LEADER and leader in self._preferable():
+                self.address = leader
         response: bytes = attempt.response()
         return response
 
-    def stream(self, address: str, path: str) -> Stream:
+    def stream(self, address: str, path: str, *, seeks_leader: bool) -> Stream:
+        """With `seeks_leader`, a follower may refuse the call with NOT_LEADER."""
         connection = self._connection(address)
         method: Any = connection.channel.stream_stream(path)
         metadata = self._metadata()
-        return Stream(partial(method, metadata=metadata), connection.watch, partial(self._failure, connection, metadata))
+        endpoints = ((_ENDPOINTS, ",".join(self._preferable())),) if seeks_leader else ()
+        start = partial(method, metadata=metadata + endpoints)
+        return Stream(start, connection.watch, partial(self._failure, connection, metadata))
 
     def close(self) -> None:
         self._closed = True
