@@ -48,7 +48,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 61] = [
+pub const MARKS: [(&str, &str); 62] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
