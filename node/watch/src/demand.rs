@@ -10,7 +10,7 @@ pub type Awaited = Arc<oneshot::Sender<()>>;
 /// What a waiter can take of an offer.
 #[derive(Debug, Clone, Copy)]
 pub struct Demand {
-    /// The most entries of one read.
+    /// The most entries of one read. With 0, the waiter gets no offers, nor do those behind it.
     pub entries: u64,
     /// Whether an append should wait for the read.
     pub is_awaited: bool,

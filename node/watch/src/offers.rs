@@ -6,6 +6,7 @@
 //!
 //! Offers follow the order of the queue. They never pass a waiter whose read is in the log, because that read may deliver nothing.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_streams::{GroupName, StreamName};
@@ -13,6 +14,9 @@ use millstream_streams::{GroupName, StreamName};
 use super::demand::{Awaited, Demand, Offer, Unoffered};
 use super::queues::Queues;
 use super::registry::Watch;
+
+/// Only this many waiters at the front of a queue get offers, because each of them looks at those before it.
+const OFFERS_MAX: usize = 64;
 
 /// A command with appends that is on its way through the log. To be dropped when it is applied or has failed.
 #[derive(Debug)]
@@ -26,18 +30,13 @@ impl Watch {
     /// Of the streams of some appends, those that have waiters, each with its number of entries.
     pub fn awaited_entries<'a>(&self, appends: impl Iterator<Item = &'a StreamName>) -> Vec<(StreamName, u64)> {
         let queues = &self.waiting().queues.queues;
-        let mut awaited: Vec<(StreamName, u64)> = Vec::new();
-        if queues.is_empty() {
-            return awaited;
-        }
-        for stream in appends {
-            match awaited.last_mut() {
-                Some((last, entries)) if last == stream => *entries += 1,
-                _ if queues.contains_key(stream) => awaited.push((stream.clone(), 1)),
-                _ => {}
+        let mut awaited = BTreeMap::new();
+        if !queues.is_empty() {
+            for stream in appends.filter(|stream| queues.contains_key(*stream)) {
+                *awaited.entry(stream).or_default() += 1;
             }
         }
-        awaited
+        awaited.into_iter().map(|(stream, entries)| (stream.clone(), entries)).collect()
     }
 
     /// Offers the [awaited entries](Self::awaited_entries) of a command whose place in the log is certain.
@@ -48,7 +47,7 @@ impl Watch {
         for (stream, entries) in &entries {
             let mut groups = Vec::new();
             for (group, queue) in queues.queues.get_mut(stream).into_iter().flatten() {
-                if !group.is_of_type() {
+                if !group.is_of_type() && !queue.all.is_empty() {
                     queue.unoffered.push_back(Unoffered { command, entries: *entries });
                     groups.push(group.clone());
                 }
@@ -63,18 +62,23 @@ impl Watch {
 
 impl Queues {
     /// Offers the entries of a queue to its first waiters, and wakes those.
-    pub(super) fn make_offers(&mut self, stream: &StreamName, group: &GroupName, awaited: Option<&Awaited>) {
+    pub(super) fn make_offers(&mut self, stream: &StreamName, group: &GroupName, mut awaited: Option<&Awaited>) {
         let Some(queue) = self.queues.get_mut(stream).and_then(|groups| groups.get_mut(group)) else { return };
         let mut woken = Vec::new();
-        for ticket in &queue.all {
+        for ticket in queue.all.iter().take(OFFERS_MAX) {
             if queue.unoffered.is_empty() {
                 break;
             }
             let Some(waiter) = self.waiters.get_mut(ticket).filter(|waiter| !waiter.is_reading) else { break };
             let Demand { entries, is_awaited } = waiter.demand;
+            if entries == 0 {
+                break;
+            }
+            // The waiters behind this one cannot propose their reads sooner than it does.
+            awaited = awaited.filter(|_| is_awaited);
             let offer = waiter.offer.get_or_insert_with(|| {
                 woken.push(*ticket);
-                Offer { room: entries, awaited: if is_awaited { awaited.cloned() } else { None } }
+                Offer { room: entries, awaited: awaited.cloned() }
             });
             while 0 < offer.room
                 && let Some(first) = queue.unoffered.front_mut()

@@ -304,6 +304,26 @@ fn entries_are_offered_to_as_many_waiters_as_they_need() {
 }
 
 #[test]
+fn a_queue_without_waiters_ends_although_appends_overlap() {
+    let watch = Watch::new(10);
+    let waiter = queue(&watch, "g", &["s"]);
+    let (first, _) = offer(&watch, "s", 2);
+    drop(waiter);
+    let _second = offer(&watch, "s", 1);
+    drop(first);
+    assert!(watch.awaited_entries([stream("s")].iter()).is_empty());
+}
+
+#[test]
+fn an_offer_does_not_pass_a_waiter_that_takes_none() {
+    let watch = Watch::new(10);
+    let first = watch.group_waiter(&group("g"), &[stream("s")], false, Demand { entries: 0, is_awaited: true });
+    let second = queue(&watch, "g", &["s"]);
+    let _unapplied = offer(&watch, "s", 2);
+    assert!(!first.ask_for_offer() && !second.ask_for_offer());
+}
+
+#[test]
 fn an_offer_does_not_pass_a_waiter_whose_read_may_be_empty() {
     let watch = Watch::new(10);
     let (first, second) = (queue(&watch, "g", &["s"]), queue(&watch, "g", &["s"]));

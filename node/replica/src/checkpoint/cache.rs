@@ -15,7 +15,7 @@ use millstream_streams::{Block, BlockKey, FieldNames, Outline};
 
 /// The memory for recent blocks, beyond the limit of the cache.
 pub(crate) const RECENT_BYTES: usize = 16 << 20;
-/// Repeated blocks may always use this much, because checkpoints fill a small cache with blocks that nobody may read.
+/// Repeated blocks may use this much until commands miss blocks, because checkpoints fill a small cache with blocks that nobody may read.
 const REPEATED_BYTES_MIN: usize = BLOCK_CACHE_BYTES_MIN / 2;
 /// The key of an evicted block stands for at least this many bytes, so that the keys take little memory.
 const EVICTED_BYTES_MIN: usize = 8 << 10;
@@ -119,6 +119,10 @@ impl Cache {
         let bytes = bytes_of(&block);
         self.working.insert(key, CachedBlock { block, was_read }, bytes);
         self.working.shrink_to(bytes_max);
+        if was_read {
+            // A command has missed this block, so the working blocks need their room.
+            self.repeated.shrink_to(self.bytes_max.saturating_sub(self.outlines.bytes + self.working.bytes));
+        }
         self.keep_limit();
     }
 
@@ -266,5 +270,7 @@ mod tests {
         let mut small = Cache::new(BLOCK_CACHE_BYTES_MIN);
         (0..67).for_each(|n| small.insert(key(n), block.clone(), false));
         assert_eq!([(); 3].map(|()| query(&mut small, 100..145)), [45, 29, 0]);
+        (0..67).for_each(|n| small.insert(key(n), block.clone(), true));
+        assert_eq!((small.working.values.len(), small.repeated.values.len()), (67, 0));
     }
 }

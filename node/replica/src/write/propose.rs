@@ -115,7 +115,8 @@ impl<'a> Writes<'a> {
             return Ok(Committed::refused(refusal));
         }
         let name = command.name();
-        let awaited_entries = self.awaited_entries(&command);
+        // A read cannot be withdrawn from the log, and its client may leave during the seconds that a large command takes.
+        let awaited_entries = if is_large { Vec::new() } else { self.awaited_entries(&command) };
         let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
         let mut entries = if is_large {
             Box::pin(self.encode_in_parts(proposal)).await?

@@ -60,7 +60,9 @@ impl Service {
             true => {
                 let streams = call.streams.iter().map(|read| &read.stream);
                 let claims = call.claim_min_idle_ms.is_some();
-                let entries = if call.count == 0 { COUNT_MAX } else { call.count }.into();
+                let count = if call.count == 0 { COUNT_MAX } else { call.count };
+                // If the commit stalls and the client leaves meanwhile, entries that it has read with NOACK would be lost.
+                let entries = if call.no_ack { 0 } else { count.into() };
                 // A follower must first answer, which may take as long as a commit on a fast disk.
                 let is_awaited = presence.is_certain() || self.replica.writes().has_slow_commits();
                 Some(self.replica.watch().group_waiter(&call.group, streams, claims, Demand { entries, is_awaited }))
