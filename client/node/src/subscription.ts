@@ -85,11 +85,12 @@ export class Subscription {
   /** Returns after `close`. Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
   async run(timeoutMs: number, signal: AbortSignal): Promise<void> {
     let firstDeadline = performance.now() + timeoutMs;
+    let seeksLeader = true;
     try {
       for (let failures = 0; ; failures++) {
         const node = this.transport.current;
         const deadline = Math.min(firstDeadline, performance.now() + timeoutMs);
-        const failure = await this.#serve(node, deadline, signal).catch((error: unknown) => error);
+        const failure = await this.#serve(node, seeksLeader, deadline, signal).catch((error: unknown) => error);
         const hadStarted = this.#call !== undefined;
         this.#call = undefined;
         this.#isCalling = false;
@@ -99,7 +100,13 @@ export class Subscription {
         if (failure.repeatsAtOnce) continue;
         if (!failure.retryable) throw failure.toError(false);
         this.transport.moveOn(node, failure);
+        if (seeksLeader && failure.reason === 'NOT_LEADER') {
+          // Any node will do from now on, because the leader may be out of reach, or name another node in turn.
+          seeksLeader = false;
+          continue;
+        }
         if (hadStarted) {
+          seeksLeader = true;
           firstDeadline = Infinity;
           failures = 0;
           this.listener.disconnected(failure.toError(false));
@@ -174,9 +181,9 @@ export class Subscription {
   }
 
   /** Processes the responses of one call until it ends. The first one must arrive before `deadline`. */
-  async #serve(node: Connection, deadline: number, signal: AbortSignal): Promise<never> {
+  async #serve(node: Connection, seeksLeader: boolean, deadline: number, signal: AbortSignal): Promise<never> {
     const failureOf = this.transport.classifier(node);
-    const duplex = await this.transport.duplex(node, pb.DeliveryService.method.consume, deadline, signal);
+    const duplex = await this.transport.duplex(node, pb.DeliveryService.method.consume, seeksLeader, deadline, signal);
     const outbox = new Outbox(duplex, () => this.listener.progressed());
     this.#isCalling = true;
     let timer: NodeJS.Timeout | undefined;

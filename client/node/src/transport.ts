@@ -17,6 +17,8 @@ const OVERTIME_CHECK_MS = 1000;
 
 /** The metadata that name the cluster with which this client stays. The node decides. */
 const CLUSTER = 'millstream-cluster';
+/** The metadata with which a follower refuses a call of Consume if the client can go to the leader instead. */
+const ENDPOINTS = 'millstream-endpoints';
 
 /** How much longer than its deadline an attempt may take, because of a slow link. */
 export interface Overtime {
@@ -107,12 +109,17 @@ export class Transport {
     });
   }
 
-  /** Starts a bidirectional call. `deadline` applies only to the connection. Throws as `unary`. */
-  async duplex(node: Connection, method: DescMethod, deadline: number, signal: AbortSignal): Promise<Duplex> {
+  /**
+   * Starts a bidirectional call. `deadline` applies only to the connection. With `seeksLeader`, a follower may end the call with
+   * NOT_LEADER. Throws as `unary`.
+   */
+  async duplex(node: Connection, method: DescMethod, seeksLeader: boolean, deadline: number, signal: AbortSignal): Promise<Duplex> {
     this.checkActive(signal);
     const client = await node.ready(deadline, signal);
     this.checkActive(signal);
-    const call = client.makeBidiStreamRequest(pathOf(method), asBuffer, asBuffer, this.#metadata);
+    const metadata = this.#metadata.clone();
+    if (seeksLeader) metadata.set(ENDPOINTS, this.#nodes.filter((other) => !this.#isAvoided(other)).map(({ address }) => address).join());
+    const call = client.makeBidiStreamRequest(pathOf(method), asBuffer, asBuffer, metadata);
     node.watch.begin(client, 0);
     call.on('status', () => node.watch.end(0));
     // The status repeats the error.
@@ -149,7 +156,11 @@ export class Transport {
 
   #prefer(leaderAddress: unknown): void {
     const leader = this.#nodes.find((node) => node.address === leaderAddress);
-    if (leader && (this.#avoidedUntil.get(leader) ?? 0) <= performance.now()) this.current = leader;
+    if (leader && !this.#isAvoided(leader)) this.current = leader;
+  }
+
+  #isAvoided(node: Connection): boolean {
+    return performance.now() < (this.#avoidedUntil.get(node) ?? 0);
   }
 }
 

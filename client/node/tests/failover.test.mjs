@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Batch, optionsFromEnv, OutcomeUnknownError, UnavailableError } from 'millstream-client';
 import { Calls } from './node_modules/millstream-client/dist/calls.js';
+import { Connection } from './node_modules/millstream-client/dist/connection.js';
 import { Failure } from './node_modules/millstream-client/dist/failure.js';
 import { SessionService } from './node_modules/millstream-client/dist/gen/millstream/v1/session_service_pb.js';
 import { toSettings } from './node_modules/millstream-client/dist/options.js';
@@ -138,4 +139,37 @@ scenario('a write and a stop without a confirmation have an unknown outcome', as
   await Promise.all(
     [worker.stop(), client.append(other, { n: 0 }, { key: other })].map((call) => assert.rejects(call, OutcomeUnknownError)),
   );
+});
+
+// Starts a worker that only consumes, at the first of these endpoints. Returns its errors, and the addresses that it has called.
+async function consumeAt(endpoints, { t, connect, policy, fill, consume, finished }) {
+  await policy();
+  await fill(1);
+  const { mock } = t.mock.method(Transport.prototype, 'duplex');
+  const { errors } = consume(() => {}, {}, connect({ endpoints }));
+  await finished();
+  return { errors, called: [...new Set(mock.calls.map((call) => call.arguments[0].address))] };
+}
+
+scenario('a worker goes from a follower to the leader without an error', async (fixture) => {
+  const node = await leader();
+  const endpoints = startingAt(node % 3 + 1);
+  assert.deepEqual(await consumeAt(endpoints, fixture), { errors: [], called: [endpoints[0], ENDPOINTS[node - 1]] });
+});
+
+scenario('a worker stays at a follower if the leader is not among its endpoints', async (fixture) => {
+  const followers = startingAt(await leader()).slice(1);
+  assert.deepEqual(await consumeAt(followers, fixture), { errors: [], called: [followers[0]] });
+});
+
+scenario('a worker consumes at a follower if it cannot reach the leader', async (fixture) => {
+  const [unreachable, follower] = startingAt(await leader());
+  const { ready } = Connection.prototype;
+  const client = fixture.connect({ endpoints: follower });
+  fixture.t.mock.method(Connection.prototype, 'ready', function (...parameters) {
+    return this.address === unreachable ? Promise.reject(new Failure('unreachable')) : ready.apply(this, parameters);
+  });
+  await client.declareQueue(fixture.stream, 'g');
+  await client.append(fixture.stream, { n: 0 });
+  await new Promise((handled) => fixture.consume(handled, {}, fixture.connect({ endpoints: [follower, unreachable] })));
 });
