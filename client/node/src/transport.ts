@@ -90,13 +90,14 @@ export class Transport {
       const options = { deadline: Date.now() + Math.ceil(leftMs + overtime.requestMs + overtime.responseMs) };
       const failureOf = this.classifier(node);
       node.watch.begin(client, request.length);
-      const call = client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, (error, response) => {
+      const done = (error: StatusObject | null, response?: Buffer): void => {
         unsubscribe();
         clearTimeout(timer);
         node.watch.end(request.length);
         if (error) reject(failureOf(error));
         else resolve(response!);
-      });
+      };
+      const call = withoutStacks(() => client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, done));
       const unsubscribe = this.#onEnd(signal, () => call.cancel());
       const checkArrival = (): void => {
         if (node.watch.isReceiving) return void (timer = setTimeout(checkArrival, OVERTIME_CHECK_MS));
@@ -161,6 +162,18 @@ export class Transport {
 
   #isAvoided(node: Connection): boolean {
     return performance.now() < (this.#avoidedUntil.get(node) ?? 0);
+  }
+}
+
+/** grpc-js records the stack at each call, for errors that this library replaces. That takes a twentieth of the time of a job. */
+function withoutStacks<T>(start: () => T): T {
+  const limit = Error.stackTraceLimit;
+  // Unlike an assignment, this does not throw with --frozen-intrinsics.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  try {
+    return start();
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', limit);
   }
 }
 
