@@ -96,6 +96,6 @@ export function lacksRoom(error: unknown): boolean {
  * acknowledgement makes room in a full stream.
  */
 function needsOwnCall({ operation }: Operation): boolean {
-  if (operation?.case === 'append') return operation.value.ifKeyLastId !== undefined;
+  if (operation?.case === 'append') return operation.value.ifKeyLastId !== undefined || operation.value.trim !== undefined;
   return operation?.case === 'trim' || operation?.case === 'ack' || operation?.case === 'setGroupPosition';
 }

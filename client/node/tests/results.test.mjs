@@ -36,11 +36,11 @@ scenario('a shared call stays below 1 MiB', async (fixture) => {
   assert.deepEqual([sorted(await numbers(other)), requests().map((bytes) => Math.floor(bytes / 100_000))], [upTo(25), [10, 10, 5]]);
 });
 
-scenario('results with conditions go alone', async (fixture) => {
+scenario('results with conditions or trims go alone', async (fixture) => {
   const { client, other, finished, numbers } = fixture;
   await client.setKeyField(other, 'n');
   const { requests } = await together(fixture, 6, (n) => {
-    const batch = new Batch().append(other, { n }, n < 2 ? { ifKeyLastId: '0-0' } : {});
+    const batch = new Batch().append(other, { n }, [{ ifKeyLastId: '0-0' }, { maxLength: 9 }][n]);
     return n === 2 ? batch.ifLastId(`${other}:missing`, '0-0') : batch;
   });
   await finished();

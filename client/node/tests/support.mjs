@@ -39,8 +39,8 @@ export async function until(condition) {
 
 // A promise with a method that resolves it.
 export function gate() {
-  let open;
-  return Object.assign(new Promise((resolve) => (open = resolve)), { open });
+  const { promise, resolve } = Promise.withResolvers();
+  return Object.assign(promise, { open: resolve });
 }
 
 // Waits until there are a leader and two followers.
