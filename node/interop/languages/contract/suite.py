@@ -18,14 +18,14 @@ ROWS = {
     row.__name__: row
     for row in (
         *(workers.killed, workers.poison, workers.breaker, workers.deployment, workers.time_limit, workers.hang, workers.blocked),
-        workers.cancelled,
+        *(workers.cancelled, workers.window),
         *(workers.outage, workers.certificates, workers.full, workers.dependency, workers.shortened_lease, workers.permission),
         *(networks.slow_link, networks.slow_backlog, networks.frozen, networks.haproxy, networks.nginx, networks.http_proxy),
         networks.old_worker,
     )
 }
 # These measure times, so no other row runs beside them.
-ALONE = ("killed", "frozen")
+ALONE = ("killed", "window", "frozen")
 # The rows mostly wait, but starting their programs takes CPU time.
 ROWS_AT_ONCE = 4
 FAILED, NOT_APPLICABLE = "FAILED", "n/a"

@@ -8,6 +8,8 @@ stderr. Times are seconds.
   read STREAM TIMEOUT                            prints the size of the body of each entry
   policy STREAM                                  sets a policy with a limit of deliveries and no backoff
 
+With the variable DEFAULT_WINDOW, a worker ignores PREFETCH, and leaves its window to the library.
+
 The field `job` has a name and steps, separated by spaces. A handler prints `start NAME DELIVERY_COUNT BODY_BYTES`, performs the
 steps, and prints `done NAME`.
 

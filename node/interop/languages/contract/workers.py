@@ -189,6 +189,32 @@ def hang(trial):
     equal((hung.deliveries, other.deliveries), ([("hung", 1)], [("behind", 1)]), "the deliveries")
 
 
+def window(trial):
+    """a slow job after fast ones: the grown window is returned"""
+    if trial.client in ("cli", "stubs"):
+        raise NotApplicable("the command line and stubs do not prefetch")
+    if trial.client == "rust":
+        raise NotApplicable("its program always sets the prefetch; the library's own tests cover the default")
+    fast, behind, gate = names("fast", 500), names("behind", 100), trial.file("gate")
+    trial.create_group(lease=600)
+    trial.add(*fast)
+    worker = trial.work(DEFAULT_WINDOW="1")
+    trial.expect_success(worker)
+    trial.team.together("all are idle", lambda: None)
+    trial.add(f"slow wait={gate}", *behind)
+    worker.wait_for_starts(len(fast) + 1)
+    [group] = trial.redis.xinfo_groups(trial.stream)
+    check(group["pending"] > 2, "the window has not grown")
+    worker.wait_for("the release of the waiting entries", lambda: trial.policy()["in-flight"] <= 2)
+    seconds = time.monotonic() - worker.starts[-1].time
+    # After 2 s, a worker returns them in any case.
+    check(seconds < 1.8, f"the entries have waited for {seconds:.1f} s")
+    gate.touch()
+    worker.wait_for_ends(*behind)
+    equal([start[1:3] for start in worker.starts], [(name, 1) for name in (*fast, "slow", *behind)], "the ordered deliveries")
+    return f"{seconds:.1f} s"
+
+
 def blocked(trial):
     """a handler blocks the event loop"""
     if trial.client != "node":

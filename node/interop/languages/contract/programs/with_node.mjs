@@ -38,7 +38,8 @@ const connect = (timeout = 10) => new Client({ ...optionsFromEnv(), timeoutMs: 1
 
 const roles = {
   async work(stream, concurrency, prefetch, limit, grace) {
-    const options = { concurrency, maxEntries: concurrency + prefetch, graceMs: 1000 * grace, signal: shutdownSignal() };
+    const maxEntries = process.env.DEFAULT_WINDOW ? undefined : concurrency + prefetch;
+    const options = { concurrency, maxEntries, graceMs: 1000 * grace, signal: shutdownSignal() };
     await new Client().consume(stream, 'billing', handle, limit ? { ...options, handlerTimeoutMs: 1000 * limit } : options);
   },
   async send(stream, count, size, timeout) {

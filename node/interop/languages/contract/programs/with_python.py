@@ -1,6 +1,7 @@
 """The Python library in the suite for the contract of workers; see ../trial.py."""
 
 import dataclasses
+import os
 import sys
 
 from jobs import perform
@@ -20,7 +21,8 @@ def connect(timeout):
 
 def work(stream, concurrency, prefetch, limit, grace):
     with Client() as client:
-        options = {"concurrency": concurrency, "max_entries": concurrency + prefetch, "grace": grace}
+        max_entries = None if "DEFAULT_WINDOW" in os.environ else concurrency + prefetch
+        options = {"concurrency": concurrency, "max_entries": max_entries, "grace": grace}
         Consumer(client, stream, "billing", handle, handler_timeout=limit or None, **options).run()
 
 

@@ -24,8 +24,12 @@ func runContract(ctx context.Context, role, stream string, arguments []string) {
 	defer client.Close()
 	switch role {
 	case "work":
+		maxEntries := number(0) + number(1)
+		if os.Getenv("DEFAULT_WINDOW") != "" {
+			maxEntries = 0
+		}
 		check(client.Consume(ctx, stream, "billing", runJob, millstream.ConsumeOptions{
-			Concurrency: number(0), MaxEntries: number(0) + number(1), HandlerTimeout: seconds(arguments[2]), Grace: seconds(arguments[3]),
+			Concurrency: number(0), MaxEntries: maxEntries, HandlerTimeout: seconds(arguments[2]), Grace: seconds(arguments[3]),
 		}))
 	case "send":
 		job := millstream.Map{"job": "sent", "body": strings.Repeat("x", number(1))}
