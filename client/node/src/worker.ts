@@ -93,6 +93,8 @@ export class Worker {
         if (earlier === 0) this.#movedAt = since;
         for (const entry of entries) this.#waiting.push({ entry, since });
         if (this.#isShrinking) this.#releaseWaiting(earlier);
+        // A crash uses up a delivery of each entry that waits, and for a retry that may be the last one.
+        if (entries.some(({ deliveryCount }) => deliveryCount > 1)) this.#returnToBase();
       },
       leaseLost: (entry) => this.#lose(entry, LEASE_LOST),
       cancelled: (entry) => {
@@ -209,18 +211,19 @@ export class Worker {
   }
 
   #adjustWindow(): void {
-    const window = this.#window;
     this.#isShrinking &&= this.#subscription.isReleasing;
-    if (this.#waiting.length > 0 && performance.now() - this.#waiting[0]!.since >= WAIT_MS) {
-      window.reset();
-      // Running entries are left out, because the window of a new call does not count those of the last one.
-      if (window.base < this.#waiting.length) {
-        this.#isShrinking = true;
-        this.#subscription.resize(0);
-        this.#releaseWaiting(Math.max(0, window.base - this.#running.size - this.#committing.size));
-      }
-    }
-    this.#subscription.resize(this.#isShrinking ? 0 : Math.min(window.size, this.#entriesMax));
+    if (this.#waiting.length > 0 && performance.now() - this.#waiting[0]!.since >= WAIT_MS) this.#returnToBase();
+    this.#subscription.resize(this.#isShrinking ? 0 : Math.min(this.#window.size, this.#entriesMax));
+  }
+
+  #returnToBase(): void {
+    const { base } = this.#window;
+    this.#window.reset();
+    // Running entries are left out, because the window of a new call does not count those of the last one.
+    if (this.#waiting.length <= base) return;
+    this.#isShrinking = true;
+    this.#subscription.resize(0);
+    this.#releaseWaiting(Math.max(0, base - this.#running.size - this.#committing.size));
   }
 
   #hasTimeInTurn(now: number): boolean {
@@ -249,9 +252,10 @@ export class Worker {
   }
 
   /** Gives the place of a delivery to the next one. Entries are fetched ahead only behind fast handlers. */
-  #vacate(startedAt: number): void {
+  #vacate({ deliveryCount }: Delivery, startedAt: number): void {
     const ms = performance.now() - startedAt;
-    this.#window.record(ms);
+    // If retries grew the window, the next ones would shrink it again.
+    if (deliveryCount === 1) this.#window.record(ms);
     this.#entriesMax = ms < STALL_MS ? Infinity : this.#concurrency;
     this.#continue();
   }
@@ -281,7 +285,7 @@ export class Worker {
     }
     this.#running.delete(entry);
     if (batch) await this.#commit(entry, delivery, batch);
-    this.#vacate(startedAt);
+    this.#vacate(delivery, startedAt);
   }
 
   /** A second acknowledgement would look like a lost lease. */
@@ -369,6 +373,8 @@ export class Worker {
     if (error instanceof Reject || error instanceof DecodeError) outcome.action = SettleAction.REJECT;
     if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
     else if (!(error instanceof Reject)) void this.#report(error, delivery);
+    // Failures are often fast, and a circuit breaker cannot hold back the entries that a worker already has.
+    this.#returnToBase();
     this.#subscription.settle(entry, outcome);
   }
 

@@ -65,6 +65,31 @@ scenario('one handler keeps the order when its window shrinks', async (fixture) 
   assert.deepEqual(seen, upTo(count).map((n) => [n, 1]));
 });
 
+scenario('a grown window does not defeat the circuit breaker', async ({ client, stream, policy, fill, consume, finished, counters }) => {
+  await policy({ circuitBreaker: { failures: 3, pauseMs: 600_000 } });
+  const worker = consume(({ fields }) => (fields.n >= 1000 ? new Error('down') : undefined));
+  await fill(1000);
+  await finished();
+  await client.producer(stream).appendAll(numbered(1200).slice(1000));
+  await until(async () => (await counters()).failed >= 3 && (await counters()).inFlight === 0);
+  assert.ok(worker.errors.length < 10, `${worker.errors.length}`);
+});
+
+scenario('retries do not grow the window', async ({ t, policy, fill, consume, counters, finished }) => {
+  await policy();
+  await fill(100);
+  const proceed = gate();
+  const first = consume(() => proceed.then(() => new Error('down')), { concurrency: 100, maxEntries: 100 });
+  await until(() => counters().then(({ inFlight }) => inFlight === 100));
+  const stopped = first.stop();
+  proceed.open();
+  await stopped;
+  const { mock } = t.mock.method(Window.prototype, 'record');
+  consume(() => {});
+  await finished();
+  assert.equal(mock.callCount(), 0);
+});
+
 scenario('maxEntries stays as it is behind fast handlers', async ({ policy, fill, consume, group }) => {
   await policy();
   await fill(200);
