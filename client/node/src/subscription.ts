@@ -85,11 +85,13 @@ export class Subscription {
   /** Returns after `close`. Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
   async run(timeoutMs: number, signal: AbortSignal): Promise<void> {
     let firstDeadline = performance.now() + timeoutMs;
-    let seeksLeader = true;
+    let [seeksLeader, isRedirected] = [true, false];
     try {
       for (let failures = 0; ; failures++) {
         const node = this.transport.current;
-        const deadline = Math.min(firstDeadline, performance.now() + timeoutMs);
+        const now = performance.now();
+        // If the leader is silent, time must remain for a follower.
+        const deadline = now + Math.min(firstDeadline - now, timeoutMs) / (isRedirected ? 2 : 1);
         const failure = await this.#serve(node, seeksLeader, deadline, signal).catch((error: unknown) => error);
         const hadStarted = this.#call !== undefined;
         this.#call = undefined;
@@ -100,7 +102,8 @@ export class Subscription {
         if (failure.repeatsAtOnce) continue;
         if (!failure.retryable) throw failure.toError(false);
         this.transport.moveOn(node, failure);
-        if (seeksLeader && failure.reason === 'NOT_LEADER') {
+        isRedirected = seeksLeader && failure.reason === 'NOT_LEADER';
+        if (isRedirected) {
           // Any node will do from now on, because the leader may be out of reach, or name another node in turn.
           seeksLeader = false;
           continue;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Batch, optionsFromEnv, OutcomeUnknownError, UnavailableError } from 'millstream-client';
 import { Calls } from './node_modules/millstream-client/dist/calls.js';
 import { Connection } from './node_modules/millstream-client/dist/connection.js';
@@ -166,10 +167,13 @@ scenario('a worker consumes at a follower if it cannot reach the leader', async 
   const [unreachable, follower] = startingAt(await leader());
   const { ready } = Connection.prototype;
   const client = fixture.connect({ endpoints: follower });
-  fixture.t.mock.method(Connection.prototype, 'ready', function (...parameters) {
-    return this.address === unreachable ? Promise.reject(new Failure('unreachable')) : ready.apply(this, parameters);
+  fixture.t.mock.method(Connection.prototype, 'ready', async function (deadline, signal) {
+    if (this.address !== unreachable) return ready.call(this, deadline, signal);
+    await sleep(deadline - performance.now());
+    throw Failure.timeout('silent');
   });
   await client.declareQueue(fixture.stream, 'g');
   await client.append(fixture.stream, { n: 0 });
-  await new Promise((handled) => fixture.consume(handled, {}, fixture.connect({ endpoints: [follower, unreachable] })));
+  const by = fixture.connect({ endpoints: [follower, unreachable], timeoutMs: 10_000 });
+  await new Promise((handled, failed) => fixture.consume(handled, {}, by).done.catch(failed));
 });
