@@ -93,9 +93,9 @@ export function lacksRoom(error: unknown): boolean {
 
 /**
  * A node decides some things once for a whole batch: whether a conditional append was stored before, how much it trims, and whether an
- * acknowledgement makes room in a full stream.
+ * acknowledgement or a deletion makes room in a full stream.
  */
 function needsOwnCall({ operation }: Operation): boolean {
   if (operation?.case === 'append') return operation.value.ifKeyLastId !== undefined || operation.value.trim !== undefined;
-  return operation?.case === 'trim' || operation?.case === 'ack' || operation?.case === 'setGroupPosition';
+  return !['schedule', 'setString', 'setHashFields', 'deleteHashFields'].includes(operation?.case ?? '');
 }
