@@ -145,6 +145,18 @@ class Processes(Case):
         self.set_policy()
         self.assertEqual((self.execute(FORK_IN_HANDLER, GRPC_ENABLE_FORK_SUPPORT="1"), self.numbers()), ("", [0, 1, 2]))
 
+    def test_a_loop_that_only_sends_lets_other_greenlets_run(self):
+        program = """
+            import gevent
+            with m.Producer(client, stream) as producer:
+                producer.send({"n": 0}).result()
+                for number in range(1, 4):
+                    other = gevent.spawn(lambda: None)
+                    producer.send({"n": number})
+                    print(other.ready())
+        """
+        self.assertEqual((self.execute(program, PATCH).split(), self.numbers()), (["True"] * 3, [0, 1, 2, 3]))
+
     def test_consumers_and_producers_work_under_gevent(self):
         self.set_policy()
         program = """

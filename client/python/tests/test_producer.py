@@ -20,6 +20,17 @@ class Producer(Case):
         self.assertEqual(self.numbers(), list(range(300)))
         self.assertRaises(m.ClosedError, producer.send, {"n": "late"})
 
+    async def test_a_new_entry_does_not_pass_one_that_waits_for_room(self):
+        async def send(*numbers):
+            for number in numbers:
+                await producer.send({"n": number})
+
+        async with m.AsyncProducer(self.connect_async(), self.stream, max_entries=3) as producer:
+            await send(0, 1, 2)
+            # Entry 5 is sent directly after 3 has got its place, before the task of 4 runs again.
+            await asyncio.gather(send(3, 5), send(4))
+        self.assertEqual(self.numbers(), list(range(6)))
+
     def test_a_producer_that_was_not_closed_warns_of_its_lost_entries(self):
         def errors(program):
             environment = {**os.environ, "MILLSTREAM_ENDPOINTS": ",".join(self.client.options.addresses())}

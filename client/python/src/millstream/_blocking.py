@@ -20,6 +20,7 @@ from ._consumer import AsyncConsumer
 from ._errors import invalid
 from ._future import EntryFuture
 from ._options import Options
+from ._process import uses_gevent
 from ._producer import AsyncProducer
 from ._threads import Workers, background_loop, wait
 from ._types import Delivery, Entry, EntryId, Fields
@@ -151,7 +152,8 @@ class Producer:
         inner, process_id = self._inner, os.getpid()
         result = EntryFuture(process_id)
         queued = inner._prepare(fields, key, producer, idempotency_key, result)
-        if not inner._offer(queued, process_id):
+        # Under gevent, the loop runs only while the caller waits. It sends the entries, and also heartbeats and lease extensions.
+        if uses_gevent() or not inner._offer(queued, process_id):
             wait(inner._enqueue(queued))
         elif not inner._is_sending():
             background_loop().call_soon_threadsafe(inner._start_sender)

@@ -101,6 +101,8 @@ class AsyncProducer:
         self._queued_end = self._finished_end = 0
         self._finished = 0
         self._admission = asyncio.Lock()
+        # The entries that wait for room. The lock cannot tell, because it is free between a release and the next waiter's turn.
+        self._waiters = 0
         self._progress = asyncio.Event()
         self._sender: asyncio.Task[None] | None = None
         self._first_error: Exception | None = None
@@ -113,7 +115,7 @@ class AsyncProducer:
     def _forget_inherited_entries(self) -> None:
         """The parent of a fork appends the entries that it has queued."""
         if self._process_id != os.getpid():
-            keep((self._sender, self._admission))
+            keep((self._sender, self._admission, self._progress))
             self._start_empty()
 
     async def __aenter__(self) -> "AsyncProducer":
@@ -211,18 +213,22 @@ class AsyncProducer:
 
     def _offer(self, queued: _Queued, process_id: int) -> bool:
         """Queues an entry unless it has to wait. Any thread may call this."""
-        if process_id != self._process_id or self._admission.locked() or not self._has_room(queued):
+        if process_id != self._process_id or self._waiters or not self._has_room(queued):
             return False
         self._add(queued)
         return True
 
     async def _enqueue(self, queued: _Queued) -> None:
         self._forget_inherited_entries()
-        # The lock is fair, so waiting entries keep their order.
-        async with self._admission:
-            while not self._has_room(queued):
-                await self._wait_for_progress()
-            self._add(queued)
+        self._waiters += 1
+        try:
+            # The lock is fair, so waiting entries keep their order.
+            async with self._admission:
+                while not self._has_room(queued):
+                    await self._wait_for_progress()
+                self._add(queued)
+        finally:
+            self._waiters -= 1
         self._start_sender()
 
     async def _confirm(self, result: EntryFuture) -> None:
