@@ -259,6 +259,20 @@ class Results(Case):
         self.assertEqual(await self.store_together([guarded, twin, twin]), [1, 1, 1])
         self.assertEqual((sorted(self.outputs()), self.info().failed), ([0, 1], 0))
 
+    async def test_results_that_could_let_others_into_a_full_stream_go_alone(self):
+        other = f"{self.stream}:other"
+        self.client.create_group(other, "g")
+        results = [
+            self.result(0).ack(other, "g", ["1-0"]),
+            self.result(1).set_group_position(other, "g", "0-0"),
+            self.result(2).append(other, {"n": 0}, max_length=1),
+            self.result(3).delete_key(f"{other}:missing"),
+            self.result(4).set_string(f"{other}:string", "a"),
+            self.result(5).set_hash_fields(f"{other}:hash", {"a": "b"}),
+        ]
+        self.assertEqual(sorted(await self.store_together(results)), [1, 1, 1, 1, 2])
+        self.assertEqual(sorted(self.outputs()), list(range(6)))
+
     async def test_each_result_is_stored_once_when_the_leader_is_killed(self):
         self.set_policy(lease=3)
         self.fill(200)

@@ -8,7 +8,7 @@ from ._calls import REQUEST_BYTES_MAX
 from ._client import AsyncClient
 from ._errors import OutcomeUnknownError
 from ._failure import pauses
-from .v1.batch_service_pb2 import BatchRequest, BatchResponse
+from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
 
 log = logging.getLogger("millstream")
 
@@ -24,7 +24,11 @@ class _Waiting:
 
 
 class SharedCalls:
-    """Sends a consumer's results. Those that arrive during a call form the next one, which starts earlier if it is full."""
+    """Sends a consumer's results. Those that arrive during a call form the next one, which starts earlier if it is full.
+
+    A node accepts all appends of a call to a full stream if any operation acknowledges or removes an entry of that stream. So
+    only results of one stream and group share a call, and only if nothing but their settlement does that.
+    """
 
     def __init__(self, client: AsyncClient) -> None:
         self.client = client
@@ -34,7 +38,7 @@ class SharedCalls:
 
     async def send(self, request: BatchRequest) -> None:
         """Stores a result, or raises an error that is its own."""
-        if _has_conditions(request) or not await self._join(request):
+        if not _can_share(request) or not await self._join(request):
             await self.send_alone(request)
 
     async def send_alone(self, request: BatchRequest) -> None:
@@ -97,6 +101,13 @@ class SharedCalls:
             await asyncio.sleep(next(delays))
 
 
-def _has_conditions(request: BatchRequest) -> bool:
+def _can_share(request: BatchRequest) -> bool:
     """A node checks guards, and whether a conditional append was stored before, only at the start of a call."""
-    return bool(request.guards) or any(operation.append.HasField("if_key_last_id") for operation in request.operations)
+    # The last operation is the settlement.
+    return not request.guards and all(map(_is_plain_write, request.operations[:-1]))
+
+
+def _is_plain_write(operation: BatchOperation) -> bool:
+    if operation.HasField("append"):
+        return not operation.append.HasField("if_key_last_id") and not operation.append.HasField("trim")
+    return operation.WhichOneof("operation") in ("schedule", "set_string", "set_hash_fields", "delete_hash_fields")
