@@ -5,8 +5,9 @@ import unittest
 from unittest import mock
 
 import millstream as m
-from cluster import Case, eventually
+from cluster import Case, eventually, unused_address
 from millstream._window import Window
+from millstream.v1 import delivery_service_pb2 as pb
 
 
 class Sizes(unittest.TestCase):
@@ -27,12 +28,78 @@ class Sizes(unittest.TestCase):
             self.assertEqual(found, sizes)
 
 
+@mock.patch.multiple("millstream._window", GROW_SECONDS=3600, SHRINK_SECONDS=3600)
+@mock.patch.multiple("millstream._consumer", STALL_SECONDS=3600, WAIT_SECONDS=3600)
+class Shrinking(unittest.IsolatedAsyncioTestCase):
+    """The test takes the part of the node. An entry's token is its number."""
+
+    async def start(self, failing=()):
+        async def handle(delivery):
+            if delivery.token in failing:
+                raise m.Retry(0)
+            if delivery.token >= 100:
+                await asyncio.Event().wait()
+
+        self.responses, self.limits, self.released = asyncio.Queue(), [], []
+        client = m.AsyncClient(unused_address())
+        self.addAsyncCleanup(client.close)
+        consumer = m.AsyncConsumer(client, "s", "g", handle)
+        consumer._loop = asyncio.get_running_loop()
+        serving = asyncio.create_task(consumer._serve(mock.Mock(send=self.note, receive=self.responses.get), 3600))
+        self.addCleanup(serving.cancel)
+        self.addCleanup(consumer.stop)
+        await self.respond(started=pb.ConsumeStarted(lease_ms=3_600_000, heartbeat_ms=3_600_000))
+
+    def note(self, message):
+        request = pb.ConsumeRequest.FromString(message)
+        if request.HasField("max_entries"):
+            self.limits.append(request.max_entries)
+        self.released += [it.token for it in request.settle.settlements if it.action == pb.SETTLE_ACTION_RELEASE]
+
+    async def respond(self, **message):
+        self.responses.put_nowait(pb.ConsumeResponse(**message).SerializeToString())
+        for _ in range(100):
+            await asyncio.sleep(0)
+
+    async def deliver(self, *tokens, count=1):
+        entries = [{"token": token, "delivery_count": count} for token in tokens]
+        await self.respond(entries={"entries": entries, "lease_ms": 3_600_000})
+
+    async def confirm_releases(self, *tokens):
+        results = [{"token": token, "action": pb.SETTLE_ACTION_RELEASE, "accepted": True} for token in tokens]
+        await self.respond(settled={"results": results})
+
+    async def test_a_failure_closes_the_window_until_its_surplus_and_the_entries_in_transit_are_released(self):
+        await self.start(failing=[7])
+        await self.deliver(*range(1, 7))
+        await self.deliver(7, 100, 101, 102, 103)
+        await self.deliver(104)
+        await self.confirm_releases(102, 103)
+        self.assertEqual((self.limits, self.released), ([4, 8, 0], [102, 103, 104]))
+        await self.confirm_releases(104)
+        self.assertEqual(self.limits, [4, 8, 0, 2])
+
+    async def test_the_arrival_of_a_retry_returns_the_window_to_its_base(self):
+        await self.start()
+        await self.deliver(*range(1, 7))
+        await self.deliver(100, 101, 102, 103, count=2)
+        await self.confirm_releases(102, 103)
+        self.assertEqual((self.limits, self.released), ([4, 8, 0, 2], [102, 103]))
+
+    async def test_failures_and_retries_do_not_grow_the_window(self):
+        await self.start(failing=[1, 3])
+        await self.deliver(1, 2)
+        await self.deliver(3, 4)
+        await self.deliver(5, 6, count=2)
+        self.assertEqual((self.limits, self.released), ([], []))
+
+
 class Consumers(Case):
     # However slow the machine is, the handlers count as fast.
     @mock.patch.multiple("millstream._window", GROW_SECONDS=3600, SHRINK_SECONDS=3600)
     @mock.patch.multiple("millstream._consumer", STALL_SECONDS=3600, WAIT_SECONDS=3600)
     async def test_the_entries_of_a_grown_window_return_when_they_wait_behind_a_slow_handler(self):
-        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
         with m.Producer(self.client, self.stream) as producer:
             for number in range(100):
                 producer.send({"n": number})

@@ -120,8 +120,12 @@ class AsyncConsumer:
         self._abandoned: set[asyncio.Task[None]] = set()
         # Running handlers that only wait until their result is stored.
         self._returned: set[asyncio.Task[None]] = set()
-        # The most unsettled entries. It is lower than the window while the handlers are slow.
-        self._limit = self._window.size
+        # The tokens of deliveries that have failed, until their handlers give up their places.
+        self._failed: set[int] = set()
+        # The most unsettled entries, which are fewer than the window while the handlers are slow, and what the node was told.
+        self._limit = self._sent_limit = self._window.size
+        # The window is closed until a node confirms the release of its surplus. Later entries would overtake the released ones.
+        self._is_shrinking = False
         # When a handler has last started, or entries have begun to wait.
         self._progress_at = 0.0
         self._stall_check: asyncio.TimerHandle | None = None
@@ -335,6 +339,7 @@ class AsyncConsumer:
                 case "settled":
                     for result in response.settled.results:
                         self._confirm(result)
+                    self._reopen_if_released()
                 case "heartbeat":
                     self._set_lease(response.heartbeat.lease_ms / 1000)
                 case "cancelled":
@@ -348,8 +353,8 @@ class AsyncConsumer:
         self._call, self._lease = call, started.lease_ms / 1000
         self._end_reports()
         self._send_heartbeats(started.heartbeat_ms / 1000)
-        if self._limit != self._start.max_entries:
-            self._send(pb.ConsumeRequest(max_entries=self._limit))
+        self._sent_limit = self._start.max_entries
+        self._resize(self._limit)
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
         # The token makes a repeated settlement harmless.
@@ -380,9 +385,13 @@ class AsyncConsumer:
             self._progress_at = now
         for leased in message.entries:
             delivery = self._held[leased.token] = convert.from_delivery(leased)
-            self._waiting.append((delivery, now))
-        if self._stopping.is_set():
-            self._release_waiting()
+            if self._is_shrinking or self._stopping.is_set():
+                self._settle(delivery, Action.RELEASE)
+            else:
+                self._waiting.append((delivery, now))
+        # A crash uses up a delivery of each entry that waits, and for a retry that may be the last one.
+        if any(leased.delivery_count > 1 for leased in message.entries):
+            self._return_to_base()
         self._set_lease(message.lease_ms / 1000)
         self._start_handlers()
 
@@ -429,24 +438,41 @@ class AsyncConsumer:
 
     def _check_wait(self) -> None:
         """Undoes the growth of the window if an entry waits too long."""
-        self._wait_check, base = None, self._window.base
-        # Entries of a larger window can also remain, or arrive, after it has shrunk.
-        exceeds_base = base < max(self._window.size, len(self._waiting))
-        if self._call is None or not self._waiting or self._window.is_fixed or not exceeds_base:
+        self._wait_check = None
+        if self._call is None or not self._waiting or not self._exceeds_base():
             return
         rest = self._waiting[0][1] + WAIT_SECONDS - time.monotonic()
         if rest > 0:
             self._wait_check = self._loop.call_later(rest, self._check_wait)
-            return
+        else:
+            self._return_to_base()
+
+    def _exceeds_base(self) -> bool:
+        # Entries of a larger window can also remain, or arrive, after it has shrunk.
+        return not self._window.is_fixed and self._window.base < max(self._window.size, len(self._waiting))
+
+    def _return_to_base(self) -> None:
+        if self._exceeds_base():
+            self._shrink(self._window.base)
         self._window.reset()
-        self._resize(min(self._limit, base))
-        places, waiting, self._waiting = base - len(self._running), self._waiting, deque()
+
+    def _shrink(self, limit: int) -> None:
+        """Lowers the limit, and releases the entries that wait beyond it."""
+        places, waiting, self._waiting = limit - len(self._running), self._waiting, deque()
         for delivery, arrived_at in waiting:
             # A lost entry takes no place at the node, which would at once deliver again what is released in its stead.
             if len(self._waiting) < places and delivery.token in self._held:
                 self._waiting.append((delivery, arrived_at))
             else:
+                self._is_shrinking = True
                 self._settle(delivery, Action.RELEASE)
+        # This is sent before the releases, or the node would deliver those entries to this consumer again.
+        self._resize(min(self._limit, limit))
+
+    def _reopen_if_released(self) -> None:
+        if self._is_shrinking and all(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values()):
+            self._is_shrinking = False
+            self._resize(self._limit)
 
     def _check_stall(self) -> None:
         """Gives the entries that wait behind slow handlers to other consumers."""
@@ -457,24 +483,29 @@ class AsyncConsumer:
         if rest > 0:
             self._stall_check = self._loop.call_later(rest, self._check_stall)
         else:
-            # Before the releases, or the node would deliver those entries to this consumer again.
-            self._resize(0)
-            self._release_waiting()
+            self._shrink(0)
 
     def _resize(self, limit: int) -> None:
-        if limit != self._limit:
-            self._limit = limit
-            self._send(pb.ConsumeRequest(max_entries=limit))
+        self._limit, effective = limit, 0 if self._is_shrinking else limit
+        if effective != self._sent_limit:
+            self._sent_limit = effective
+            self._send(pb.ConsumeRequest(max_entries=effective))
 
     def _handler_ended(self, started_at: float, task: asyncio.Task[None]) -> None:
-        if self._running.pop(task, None) is None:
+        if (delivery := self._running.pop(task, None)) is None:
             self._abandoned.discard(task)
         else:
-            self._use_free_place(time.monotonic() - started_at)
+            self._use_free_place(delivery, time.monotonic() - started_at)
 
-    def _use_free_place(self, handler_seconds: float) -> None:
+    def _use_free_place(self, delivery: Delivery, handler_seconds: float) -> None:
         self._changed.set()
-        self._window.record(handler_seconds)
+        if delivery.token in self._failed:
+            # Failures are often fast, and a circuit breaker cannot hold back the entries that a consumer already has.
+            self._failed.remove(delivery.token)
+            self._return_to_base()
+        elif delivery.delivery_count == 1:
+            # If retries grew the window, the next ones would shrink it again.
+            self._window.record(handler_seconds)
         size = self._window.size
         self._resize(size if handler_seconds < STALL_SECONDS else min(size, self._concurrency))
         self._start_handlers()
@@ -488,7 +519,7 @@ class AsyncConsumer:
         reason = f"the handler exceeded its time limit of {limit:g} s"
         log.warning("delivery %d of %s failed: %s%s", delivery.delivery_count, describe(self._start, delivery), reason, hung)
         self._settle(delivery, Action.FAIL, reason)
-        self._use_free_place(limit)
+        self._use_free_place(delivery, limit)
 
     async def _handle_in_span(self, delivery: Delivery) -> None:
         assert self._tracing is not None
@@ -582,6 +613,8 @@ class AsyncConsumer:
 
     def _settle(self, delivery: Delivery, action: Action, reason: str = "", delay: float | None = None) -> None:
         self._held.pop(delivery.token, None)
+        if action in (Action.FAIL, Action.REJECT):
+            self._failed.add(delivery.token)
         settlement = self._unconfirmed[delivery.token] = Settlement(delivery.id, action, delivery.token, reason, delay)
         self._queue(settlement)
 
