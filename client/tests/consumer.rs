@@ -237,7 +237,7 @@ async fn the_window_grows_for_fast_handlers_and_its_entries_do_not_wait_behind_a
         sleep(MOMENT).await;
         assert_eq!((cluster.windows(), released()), (vec![2, 4, 8, 16, 32, 64, 128, 256], 0));
         sleep(2 * MOMENT).await;
-        assert_eq!((cluster.windows().pop(), released()), (Some(1), 255));
+        assert_eq!((&cluster.windows()[8..], released()), (&[0, 1][..], 255));
     };
     let totals = consumer(&cluster.client(&["a:1"])).run_until(shutdown, handler).await;
     assert_eq!(counts(totals), [600, 0, 0, 255, 0, 0]);
@@ -270,4 +270,48 @@ async fn a_consumer_moves_to_the_leader_unless_that_fails() {
         assert_eq!(cluster.consume_calls(), calls);
         assert_eq!(events.try_iter().filter(|it| matches!(it, ConsumerEvent::Disconnected { .. })).count(), failures);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_returns_the_window_to_its_base() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"; 1_000]);
+    let handler = async |delivery: Delivery| if delivery.token < 600 { Ok(()) } else { Err(Failure::retry("down")) };
+    let totals = consumer(&cluster.client(&["a:1"])).run_until(sleep(MOMENT), handler).await;
+    assert!(0 < counts(totals)[3], "nothing was released");
+    assert_eq!(cluster.windows()[7..], [256, 0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_are_not_fetched_ahead() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&[["a"; 600], ["retry"; 600]].concat());
+    let totals = consumer(&cluster.client(&["a:1"])).run_until(sleep(MOMENT), async |_| Ok(())).await;
+    assert!(0 < counts(totals)[3], "nothing was released");
+    assert_eq!(cluster.windows()[7..], [256, 0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_entry_overtakes_those_that_a_lone_handler_has_released() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"; 6]);
+    cluster.script("a:1", "settlements", [Step::Cut]);
+    let handler = async |_| succeed_after(MOMENT).await;
+    let totals = consumer(&cluster.client(&["a:1"])).prefetch(2).run_until(sleep(LEASE), handler).await;
+    // 3 waits when the call fails, and the next call begins with 4 to 6. The fake node does not deliver them again.
+    assert_eq!(counts(totals), [2, 0, 0, 4, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_calls_do_not_follow_a_consumer_to_a_silent_leader() {
+    let cluster = Cluster::new(&["a:1", "b:1"]);
+    cluster.script("a:1", "consume", [Step::Refuse(ErrorReason::NotLeader, &[("leader_address", "b:1")])]);
+    cluster.script("b:1", "consume", [Step::Hang]);
+    let client = cluster.client(&["a:1", "b:1"]);
+    let shutdown = async {
+        sleep(MOMENT).await;
+        client.batch(Batch::new().add(Append::to("out").field("n", "1"))).await.expect("stored");
+    };
+    assert_eq!(counts(consumer(&client).run_until(shutdown, async |_| Ok(())).await), [0; 6]);
+    assert_eq!(cluster.told("batch"), ["a:1:100/1<1"]);
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millstream_client::{
-    Append, Batch, Client, Delivery, Entry, EntryId, Error, ErrorReason, Operation, OperationResult, Trim,
+    Append, Batch, Client, Consumer, Delivery, Entry, EntryId, Error, ErrorReason, Operation, OperationResult, Settle,
+    SettleAction, Trim,
 };
 use tokio::time::{sleep, timeout};
 
@@ -75,6 +76,7 @@ async fn results_that_could_affect_others_go_alone() {
         (Batch::new().add(append().trim(Trim::max_length(1))), None),
         (plain().add(Operation::get_stream("out")), None),
         (Batch::new().add(append().field("large", vec![b'x'; 600_000])), None),
+        (plain().add(Settle::new("other", "g", "c").delivery(EntryId::MIN, 1, SettleAction::Ack)), None),
         (plain(), Some("key")),
     ] {
         let (cluster, client) = cluster([]);
@@ -107,4 +109,34 @@ async fn a_result_does_not_spend_its_deadline_behind_a_call_that_hangs() {
     );
     assert!(matches!(hanging, Err(Error::OutcomeUnknown { .. })));
     assert_eq!((later, cluster.batches()), (Ok(Ok(1)), vec![2, 2, 2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn results_for_different_streams_share_no_call() {
+    let (cluster, client) = cluster([Step::Delay(MOMENT)]);
+    cluster.provide(&["a"; 6]);
+    let consume = |stream| {
+        let (consumer, client) = (Consumer::new(&client, stream, "g", "c").concurrency(3).prefetch(0), client.clone());
+        let handler = move |delivery: Delivery| {
+            let client = client.clone();
+            async move {
+                sleep(Duration::from_millis(5 * delivery.token)).await;
+                Ok(delivery.ack_with(&client, plain()).await.map(drop)?)
+            }
+        };
+        async move { consumer.run_until(sleep(10 * MOMENT), handler).await.expect("no error") }
+    };
+    tokio::join!(consume("a"), consume("b"));
+    assert_eq!(cluster.batches(), [2, 2, 4, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_refusal_by_a_full_stream_is_reported() {
+    for (results, reports) in [(2, 1), (3, 2)] {
+        let (cluster, client) = cluster([Step::Full]);
+        let (sender, reported) = std::sync::mpsc::channel();
+        let client = client.with_full_stream_callback(move |_| sender.send(()).expect("a receiver"));
+        store_all(&client, vec![plain(); results]).await;
+        assert_eq!((reported.try_iter().count(), cluster.appended().len()), (reports, results));
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture, select};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_response::Message as Received;
@@ -38,8 +39,13 @@ enum Wake {
     Timer,
 }
 
-/// The result of a handler, and when it has started.
-type Ended = (Key, SettleAction, Instant);
+/// The result of a handler.
+struct Ended {
+    key: Key,
+    action: SettleAction,
+    started: Instant,
+    is_retry: bool,
+}
 
 struct Driver<'a> {
     settings: Settings,
@@ -182,7 +188,16 @@ impl Driver<'_> {
             Received::Entries(entries) => {
                 // The node commits, and on a slow link its confirmations follow these entries.
                 self.confirmation_deadline = None;
+                let has_retry = entries.entries.iter().any(|entry| 1 < entry.delivery_count);
+                let earlier = self.leases.waiting();
                 self.leases.receive(entries, &self.start, now);
+                if self.is_paused() {
+                    self.leases.release_waiting(earlier);
+                }
+                if has_retry {
+                    // A crash would use up a delivery of each entry that waits, and this may be its last one.
+                    self.return_to_base();
+                }
             }
             Received::Heartbeat(heartbeat) => self.leases.set_duration(heartbeat.lease_ms),
             Received::Settled(settled) => {
@@ -212,9 +227,24 @@ impl Driver<'_> {
         self.link.reopen();
     }
 
-    fn finish_handler(&mut self, (key, action, started): Ended, now: Instant) {
+    fn finish_handler(&mut self, Ended { key, action, started, is_retry }: Ended, now: Instant) {
+        let has_failed = action != SettleAction::Ack;
         self.leases.finish(key, action);
         self.window.record(now.duration_since(started));
+        // A circuit breaker cannot stop the entries that wait here, and more retries often follow a retry.
+        if has_failed || is_retry {
+            self.return_to_base();
+        }
+    }
+
+    fn return_to_base(&mut self) {
+        self.window.resize(self.window.size().min(self.window.base()));
+        self.leases.release_beyond(self.window.base());
+    }
+
+    /// A lone handler gets the entries in their order. So it accepts none that could overtake those on their way back to the group.
+    fn is_paused(&self) -> bool {
+        self.settings.concurrency == 1 && self.leases.is_returning()
     }
 
     /// When the window shrinks because entries wait behind slow handlers, and its size then.
@@ -222,7 +252,7 @@ impl Driver<'_> {
         let since = self.leases.waits_since().filter(|_| self.link.is_open())?;
         let (size, base) = (self.window.size(), self.window.base());
         // Entries of a larger window can arrive after it has shrunk.
-        let has_grown = base < size || (base as usize) < self.leases.waiting();
+        let has_grown = base < size || (base as usize) < self.leases.in_window();
         Some(if has_grown { (since + WAIT_MAX, size.min(base)) } else { (since.max(self.started) + STALL, 0) })
     }
 
@@ -246,12 +276,14 @@ impl Driver<'_> {
             && let Some((key, delivery)) = self.leases.next_waiting(now)
         {
             let (handler, timeout) = (self.handler.clone(), self.settings.handler_timeout);
-            self.running.spawn(async move { (key, handle(handler, delivery, timeout).await, now) });
+            let is_retry = 1 < delivery.delivery_count;
+            let handled = handle(handler, delivery, timeout);
+            self.running.spawn(handled.map(move |action| Ended { key, action, started: now, is_retry }));
             self.started = now;
         }
         if let Some((_, size)) = self.next_shrink().filter(|(deadline, _)| *deadline <= now) {
             self.window.resize(size);
-            self.leases.release_waiting((size as usize).saturating_sub(self.running.len()));
+            self.leases.release_beyond(size);
         }
     }
 
@@ -259,7 +291,7 @@ impl Driver<'_> {
         self.leases.extend_due(now);
         self.link.send_heartbeat(now);
         // Before the releases, or the node would deliver those entries to this consumer again.
-        self.link.resize(self.window.size());
+        self.link.resize(if self.is_paused() { 0 } else { self.window.size() });
         if self.shutdown.is_none() {
             self.link.drain();
         }

@@ -75,7 +75,7 @@ impl Delivery {
                 callback(full);
             }
         });
-        let stored = client.traced(results.add(ack).0, |request| store(&client, request)).await;
+        let stored = client.traced(results.add(ack).0, |request| store(&client, &self.start, request)).await;
         let done = stored.map(Response::value);
         match &done {
             Err(Error::StreamFull { .. }) => self.loss.lacks_room.store(true, Ordering::SeqCst),

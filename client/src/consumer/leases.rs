@@ -28,9 +28,13 @@ pub(super) struct Leases {
     /// The lease of the group, as last reported by a node.
     duration: Duration,
     last_key: Key,
+    /// The deliveries up to this one came from earlier calls.
+    last_earlier_key: Key,
     /// The deliveries without a result: those that wait, and those whose handler runs.
     held: BTreeMap<Key, Lease>,
     waiting: VecDeque<(Key, Delivery)>,
+    /// The deliveries that were released while they waited, until a node confirms that.
+    returning: BTreeSet<Key>,
     next_check: Option<Instant>,
     unsent: VecDeque<Settlement>,
     /// The messages of the current call. A node confirms their settlements in order.
@@ -112,9 +116,26 @@ impl Leases {
         self.waiting.len()
     }
 
+    /// Number of deliveries that wait or run, and count against the window of the current call.
+    pub(super) fn in_window(&self) -> usize {
+        self.held.len() - self.held.range(..=self.last_earlier_key).count()
+    }
+
+    /// Whether a node may not know yet that deliveries which waited were released.
+    pub(super) fn is_returning(&self) -> bool {
+        !self.returning.is_empty()
+    }
+
+    /// Releases the newest deliveries that wait, until the rest fits into a window of `size`.
+    pub(super) fn release_beyond(&mut self, size: u32) {
+        let excess = self.in_window().saturating_sub(size as usize);
+        self.release_waiting(self.waiting.len().saturating_sub(excess));
+    }
+
     /// Releases the deliveries that wait, except for the `kept` oldest ones.
     pub(super) fn release_waiting(&mut self, kept: usize) {
         for (key, _) in self.waiting.split_off(kept.min(self.waiting.len())) {
+            self.returning.insert(key);
             self.finish(key, SettleAction::Release);
         }
     }
@@ -173,6 +194,9 @@ impl Leases {
         let oldest = message.pop_front_if(|sent| (sent.lease.id, sent.lease.token) == (id(result.id), result.token));
         let Settlement { key, lease, action, is_repeated } = oldest.ok_or(UnexpectedConfirmation)?;
         self.sent.pop_front_if(|message| message.is_empty());
+        if action == SettleAction::Release {
+            self.returning.remove(&key);
+        }
         let id = lease.id;
         let may_be_acknowledged = lease.loss.may_be_acknowledged.load(Ordering::SeqCst);
         Ok(match (action, result.accepted) {
@@ -234,6 +258,7 @@ impl Leases {
         }
         // The window of the next call does not count these entries, so they would accumulate with each failure.
         self.release_waiting(0);
+        self.last_earlier_key = self.last_key;
     }
 
     /// No call will extend the leases any more.

@@ -34,6 +34,8 @@ pub(super) struct Link {
     failures: usize,
     /// False from a redirection until a call has started: the leader may be unreachable, or two nodes may name each other.
     seeks_leader: bool,
+    /// A follower has named `address`. Other calls of the client go there only after it has answered.
+    is_redirected: bool,
     state: State,
 }
 
@@ -70,7 +72,8 @@ impl Link {
     pub(super) fn new(client: Client, start: pb::ConsumeStart) -> Self {
         let address = client.shared.endpoints.pick(false);
         let opening = open(client.clone(), address.clone(), start.clone(), true, Duration::ZERO);
-        Self { client, start, address, failures: 0, seeks_leader: true, state: State::Opening(Box::pin(opening)) }
+        let state = State::Opening(Box::pin(opening));
+        Self { client, start, address, failures: 0, seeks_leader: true, is_redirected: false, state }
     }
 
     pub(super) fn address(&self) -> String {
@@ -95,12 +98,14 @@ impl Link {
             match &mut self.state {
                 State::Opening(opening) => match opening.await? {
                     Opened::Started(call, started) => {
+                        if self.is_redirected {
+                            self.client.shared.endpoints.redirect(&self.address);
+                        }
                         (self.state, self.seeks_leader) = (State::Open(call), true);
                         return Ok(Received::Started(started));
                     }
                     Opened::Redirected(leader) => {
-                        self.client.shared.endpoints.redirect(&leader);
-                        self.seeks_leader = false;
+                        (self.seeks_leader, self.is_redirected) = (false, true);
                         self.open_at(leader, Duration::ZERO);
                     }
                 },
@@ -124,6 +129,7 @@ impl Link {
         let address = shared.endpoints.pick(false);
         let delay = Backoff::new(&*shared.random).nth(self.failures).unwrap_or_default();
         self.failures = (self.failures + 1).min(FAILURES_COUNTED);
+        self.is_redirected = false;
         self.open_at(address, delay);
     }
 

@@ -1,9 +1,11 @@
-//! Stores the results of handlers. One call is in flight at a time, and the results that arrive meanwhile share the next one, and so one
-//! entry of the log.
+//! Stores the results of handlers. For each group, one call is in flight at a time, and the results that arrive meanwhile share the next
+//! one, and so one entry of the log.
+//!
+//! Results for different groups share no call, because a batch that acknowledges an entry of a full stream may append to that stream.
 //!
 //! A task makes these calls, because the timeout of one handler must not cancel the results of others.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 
 use futures_util::future::{BoxFuture, Either, join_all, select};
@@ -17,9 +19,12 @@ use crate::lock::Mutex;
 use crate::producer::{BATCH_ENTRIES_MAX, batch_bytes_max};
 use crate::{Client, Error, Rpc};
 
-/// The results of a client and its clones that wait for the next call. `None`: no task sends them.
+/// The results of a client and its clones that wait for the next call. A task sends each of these queues.
 #[derive(Default)]
-pub(crate) struct Results(Mutex<Option<VecDeque<Queued>>>);
+pub(crate) struct Results(Mutex<BTreeMap<Group, VecDeque<Queued>>>);
+
+/// The names of a stream and its group.
+type Group = (String, String);
 
 struct Queued {
     client: Client,
@@ -33,23 +38,35 @@ struct Queued {
 type Outcome = Result<pb::BatchResponse, Error>;
 
 /// Has the effect and the outcome of [`Client::call`]. Boxed like [`Client::call_any`].
-pub(super) fn store(client: &Client, request: pb::BatchRequest) -> BoxFuture<'_, Outcome> {
+///
+/// The last operation of `request` acknowledges a delivery of the consumer `start`.
+pub(super) fn store<'a>(
+    client: &'a Client,
+    start: &pb::ConsumeStart,
+    mut request: pb::BatchRequest,
+) -> BoxFuture<'a, Outcome> {
+    let group = (start.stream.clone(), start.group.clone());
     Box::pin(async move {
         let deadline = Instant::now() + client.deadline;
-        if let Some(outcome) = share(client, &request, deadline).await {
-            return outcome;
-        }
-        pb::BatchRequest::response(client.call_until(request.boxed(), deadline).await?)
+        let response = match share(client, group, &request, deadline).await {
+            Some(Err(full @ Error::StreamFull { .. })) => {
+                let lane = client.shared.sessions.then_some(&client.shared.quick);
+                client.wait_for_room(full, lane, &mut request, deadline).await
+            }
+            Some(outcome) => return outcome,
+            None => client.call_until(request.boxed(), deadline).await,
+        };
+        pb::BatchRequest::response(response?)
     })
 }
 
 /// `None`: the result was not applied, and must be sent alone.
-async fn share(client: &Client, request: &pb::BatchRequest, deadline: Instant) -> Option<Outcome> {
+async fn share(client: &Client, group: Group, request: &pb::BatchRequest, deadline: Instant) -> Option<Outcome> {
     let bytes = request.encoded_len();
     let may_share = client.request_key.is_none()
         && request.guards.is_empty()
         && request.mode() != pb::BatchMode::ContinueOnError
-        && request.operations.iter().all(is_independent)
+        && request.operations.iter().rev().skip(1).all(is_independent)
         && bytes <= batch_bytes_max(client);
     if !may_share {
         return None;
@@ -57,19 +74,19 @@ async fn share(client: &Client, request: &pb::BatchRequest, deadline: Instant) -
     let (results, (outcome, mut received)) = (&client.shared.results, oneshot::channel());
     let queued = Queued { client: client.clone(), operations: request.operations.clone(), bytes, deadline, outcome };
     let is_first = {
-        let mut queue = results.0.lock();
-        let is_first = queue.is_none();
-        queue.get_or_insert_default().push_back(queued);
+        let mut queues = results.0.lock();
+        let is_first = !queues.contains_key(&group);
+        queues.entry(group.clone()).or_default().push_back(queued);
         is_first
     };
     if is_first {
-        tokio::spawn(Sender(Some(client.clone())).send_all());
+        tokio::spawn(Sender { client: Some(client.clone()), group: group.clone() }.send_all());
     }
     // A shared call ends at the deadline of its oldest result. A long wait would take that time from the others.
     if let Ok(outcome) = timeout(client.deadline / 10, &mut received).await {
         return outcome.ok();
     }
-    if let Some(queue) = &mut *results.0.lock() {
+    if let Some(queue) = results.0.lock().get_mut(&group) {
         // Any other result with this deadline is sent alone too, which is harmless.
         queue.retain(|queued| queued.deadline != deadline);
     }
@@ -78,17 +95,21 @@ async fn share(client: &Client, request: &pb::BatchRequest, deadline: Instant) -
 
 /// Whether the effect and the result of an operation are the same in a shared call.
 fn is_independent(operation: &pb::BatchOperation) -> bool {
-    use Operation::{Ack, Append, DeleteHashFields, Schedule, SetHashFields, SetString, Settle};
+    use Operation::{Append, DeleteHashFields, Schedule, SetHashFields, SetString};
     match &operation.operation {
         // A node checks only at the start of a call whether a batch with a condition was stored before. Trims share a limit of work.
         Some(Append(append)) => append.if_key_last_id.is_none() && append.trim.is_none(),
-        Some(Settle(_) | Ack(_) | Schedule(_) | SetString(_) | SetHashFields(_) | DeleteHashFields(_)) => true,
+        Some(Schedule(_) | SetString(_) | SetHashFields(_) | DeleteHashFields(_)) => true,
         _ => false,
     }
 }
 
-/// The task that sends the queue of a client. It has the client until the queue is empty.
-struct Sender(Option<Client>);
+/// The task that sends the queue of a group.
+struct Sender {
+    /// `None` once the queue is empty and removed.
+    client: Option<Client>,
+    group: Group,
+}
 
 impl Sender {
     async fn send_all(mut self) {
@@ -98,13 +119,13 @@ impl Sender {
     }
 
     fn next_call(&mut self) -> Option<Vec<Queued>> {
-        let client = self.0.take()?;
+        let client = self.client.take()?;
         let mut guard = client.shared.results.0.lock();
-        let queue = guard.as_mut()?;
+        let queue = guard.get_mut(&self.group)?;
         // These handlers were cancelled.
         queue.retain(|queued| !queued.outcome.is_closed());
         let Some(first) = queue.front() else {
-            *guard = None;
+            guard.remove(&self.group);
             return None;
         };
         let (time_limit, bytes_max) = (first.client.deadline, batch_bytes_max(&first.client));
@@ -117,7 +138,7 @@ impl Sender {
         let count = queue.iter().take_while(fits).count().max(1);
         let shared = queue.drain(..count).collect();
         drop(guard);
-        self.0 = Some(client);
+        self.client = Some(client);
         Some(shared)
     }
 }
@@ -125,14 +146,15 @@ impl Sender {
 impl Drop for Sender {
     /// A client can outlive the runtime of this task.
     fn drop(&mut self) {
-        if let Some(client) = &self.0 {
-            *client.shared.results.0.lock() = None;
+        if let Some(client) = &self.client {
+            client.shared.results.0.lock().remove(&self.group);
         }
     }
 }
 
 /// The place of one result in a call. Its outcome is unknown unless it is told another one.
 struct Part {
+    client: Client,
     operations: usize,
     outcome: Option<oneshot::Sender<Outcome>>,
 }
@@ -159,8 +181,8 @@ async fn send(shared: Vec<Queued>) {
     let Some((client, deadline)) = shared.first().map(|first| (first.client.clone(), first.deadline)) else { return };
     let mut request = pb::BatchRequest { mode: pb::BatchMode::AllOrNothing.into(), ..Default::default() };
     let mut parts = Vec::with_capacity(shared.len());
-    for Queued { operations, outcome, .. } in shared {
-        parts.push(Part { operations: operations.len(), outcome: Some(outcome) });
+    for Queued { client, operations, outcome, .. } in shared {
+        parts.push(Part { client, operations: operations.len(), outcome: Some(outcome) });
         request.operations.extend(operations);
     }
     let operations = request.operations.len();
@@ -182,11 +204,16 @@ async fn send(shared: Vec<Queued>) {
             }
         }
         Ok(_) => {}
-        Err(error) => {
-            // Any result may be the cause of a refusal. Each one waits for room by itself.
-            let repeats =
-                matches!(error, Error::StreamFull { .. }) || is_shared && matches!(error, Error::Refused { .. });
-            parts.iter_mut().for_each(|part| part.tell((!repeats).then(|| Err(error.clone()))));
+        // Any result may be the cause of a refusal.
+        Err(error @ (Error::StreamFull { .. } | Error::Refused { .. })) if is_shared => {
+            for part in &mut parts {
+                if matches!(error, Error::StreamFull { .. }) {
+                    // If the handler times out before the next answer, its delivery must not count.
+                    part.client.report_full_stream(&error);
+                }
+                part.tell(None);
+            }
         }
+        Err(error) => parts.iter_mut().for_each(|part| part.tell(Some(Err(error.clone())))),
     }
 }

@@ -33,11 +33,13 @@ pub(super) struct Deliveries {
 }
 
 impl Cluster {
-    /// Provides entries for Consume: 1-1 with the token 1, and so on. Each has its value in the field `n`.
+    /// Provides entries for Consume: 1-1 with the token 1, and so on. Each has its value in the field `n`. The value `retry` was
+    /// delivered before.
     pub(crate) fn provide(&self, values: &[&str]) {
         let entry = |(value, seq): (&&str, u64)| {
             let fields = vec![pb::Field { name: "n".into(), value: (*value).to_owned().into() }];
-            pb::LeasedEntry { entry: Some(pb::Entry { id: id(seq), fields }), token: seq, delivery_count: 2 }
+            let delivery_count = if *value == "retry" { 2 } else { 1 };
+            pb::LeasedEntry { entry: Some(pb::Entry { id: id(seq), fields }), token: seq, delivery_count }
         };
         self.world().deliveries.undelivered.extend(values.iter().zip(1..).map(entry));
     }
