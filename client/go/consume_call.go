@@ -14,8 +14,9 @@ const messageSettlementsMax = 1000
 type consumeCall struct {
 	// It has an element when there is something to do.
 	wake chan struct{}
-	// The window that the node knows. The worker's mutex guards it.
+	// The window that the node knows, and the jobs in it that occupy a handler. The worker's mutex guards them.
 	maxEntries uint32
+	busy       int
 
 	mu         sync.Mutex
 	unsent     []*pb.ConsumeRequest

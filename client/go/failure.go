@@ -41,8 +41,8 @@ type failure struct {
 	isTimeout bool
 	// The node has named its cluster, and expects the call again.
 	repeatsAtOnce bool
-	// A follower has named the leader, which gets the next attempt.
-	isRedirection bool
+	// The leader to which a follower has sent a call of Consume.
+	redirection string
 	// What the last answer of a node says about the failed connections after it.
 	lastingCause string
 }

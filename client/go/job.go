@@ -17,6 +17,8 @@ import (
 type job struct {
 	Delivery
 	receivedAt time.Time
+	// The call that has delivered it.
+	call *consumeCall
 	// These three are set when its handler starts. The timer is for HandlerTimeout.
 	startedAt time.Time
 	cancel    context.CancelCauseFunc
@@ -25,12 +27,15 @@ type job struct {
 	isExtending bool
 	// Its handler has returned a batch.
 	isStoring bool
+	// It was settled without an acknowledgement.
+	hasFailed bool
 }
 
 // begin starts the handler of a job.
 func (w *worker) begin(job *job) {
 	ctx, cancel := context.WithCancelCause(w.lifetime)
 	w.running[job], job.startedAt, job.cancel = true, time.Now(), cancel
+	job.call.busy++
 	if limit := w.options.HandlerTimeout; limit > 0 {
 		exceeded := fmt.Errorf("the handler exceeded its time limit of %v: %w", limit, context.DeadlineExceeded)
 		limited, stop := context.WithTimeoutCause(ctx, limit, exceeded)

@@ -10,13 +10,16 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"millstream/pb"
 )
 
 func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
-	entry, large := Map{"n": "1"}, Map{"n": strings.Repeat("x", 600)}
+	entry, large := Map{"n": "1"}, Map{"n": strings.Repeat("x", 400)}
 	plain := func(name string) *Batch { return NewBatch().Append(name, entry) }
+	acknowledging := plain("c")
+	acknowledging.operations = append(acknowledging.operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Ack{Ack: &pb.AckRequest{}}})
 	abc := []*Batch{plain("a"), plain("b"), plain("c")}
 	for name, c := range map[string]struct {
 		// The first one is in progress while the others arrive.
@@ -31,7 +34,10 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 		"a full stream":      {abc, ErrStreamFull, "a b bc c", "c"},
 		"an unknown outcome": {abc, ErrOutcomeUnknown, "a bc", "bc"},
 		"a lone refusal":     {abc[2:], ErrConflict, "c", "c"},
-		"the limit of bytes": {[]*Batch{plain("a"), NewBatch().Append("b", large), plain("c"), NewBatch().Append("d", large)}, nil, "a bc d", ""},
+		"the limit of bytes": {[]*Batch{plain("a"), NewBatch().Append("b", large), NewBatch().Append("c", large), NewBatch().Append("d", large)}, nil, "a bc d", ""},
+		"a large result":     {[]*Batch{plain("a"), plain("b"), NewBatch().Append("c", large).Append("c", large), plain("d")}, nil, "a bd cc", ""},
+		"an acknowledgement": {[]*Batch{plain("a"), plain("b"), acknowledging, plain("d")}, nil, "a bd c", ""},
+		"a call that hangs":  {abc, nil, "a b c", ""},
 		"conditions and trims": {[]*Batch{
 			plain("a"), plain("b"), plain("c").IfLastID("c", Start), NewBatch().Append("d", entry, IfKeyLastID(Start)),
 			NewBatch().Append("e", entry, MaxLength(1)), plain("f").DeleteKey("b"), plain("g").SetString("k", "v", 0),
@@ -41,7 +47,7 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 			var mu sync.Mutex
 			var calls []string
 			answer := make(chan struct{})
-			r := &results{bytesMax: 1000, call: func(request *pb.BatchRequest) error {
+			r := &results{bytesMax: 1000, waitMax: time.Second, call: func(request *pb.BatchRequest) error {
 				<-answer
 				streams := ""
 				for _, operation := range request.Operations {
@@ -56,8 +62,13 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 			}}
 			outcomes := make([]error, len(c.batches))
 			for i, batch := range c.batches {
-				go func() { outcomes[i] = r.store(batch.request()) }()
+				request := batch.request()
+				request.Operations = append(request.Operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Settle{}})
+				go func() { outcomes[i] = r.store(request) }()
 				synctest.Wait()
+			}
+			if name == "a call that hangs" {
+				time.Sleep(2 * time.Second)
 			}
 			close(answer)
 			synctest.Wait()

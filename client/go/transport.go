@@ -1,6 +1,7 @@
 package millstream
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -72,27 +73,43 @@ type attempt struct {
 	cluster       string
 	// A follower may refuse the call of Consume if the leader is among the endpoints.
 	seeksLeader bool
+	// A follower has named this node, which need not be the current one.
+	isRedirected bool
 }
 
-func (t *transport) nextAttempt() (attempt, error) {
+func (t *transport) nextAttempt() (attempt, error) { return t.attemptAt("") }
+
+// attemptAt prepares an attempt at a leader that a follower has named, or else at the current address.
+func (t *transport) attemptAt(leader string) (attempt, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.isClosed {
 		return attempt{}, errClientClosed
 	}
-	c := t.connections[t.current]
+	address := cmp.Or(leader, t.current)
+	c := t.connections[address]
 	if c == nil || c.lifetime.Err() != nil {
 		// A file can be missing or empty while it is replaced. The earlier certificates then remain.
 		if renewed, err := t.options.tlsConfig(); err == nil {
 			t.tls = renewed
 		}
 		var err error
-		if c, err = connect(t.current, t.tls); err != nil {
+		if c, err = connect(address, t.tls); err != nil {
 			return attempt{}, err
 		}
-		t.connections[t.current] = c
+		t.connections[address] = c
 	}
-	return attempt{connection: c, transport: t, authorization: t.authorization, cluster: t.cluster}, nil
+	return attempt{connection: c, transport: t, authorization: t.authorization, cluster: t.cluster, isRedirected: leader != ""}, nil
+}
+
+// started lets other calls follow a redirection once the leader has answered.
+func (a attempt) started() {
+	if a.isRedirected {
+		a.transport.mu.Lock()
+		defer a.transport.mu.Unlock()
+		// Also if it is avoided: during an election, every node has failed.
+		a.transport.current = a.address
+	}
 }
 
 func (a attempt) withMetadata(ctx context.Context) context.Context {
@@ -175,8 +192,7 @@ func (a attempt) failed(ctx context.Context, err error, wasSent bool) *failure {
 		return f
 	}
 	if leader := f.metadata["leader_address"]; f.reason == "NOT_LEADER" && a.seeksLeader && slices.Contains(t.addresses, leader) {
-		// Also if it is avoided: during an election, every node has failed.
-		t.current, f.isRedirection = leader, true
+		f.redirection = leader
 		return f
 	}
 	switch f.reason {
@@ -188,9 +204,11 @@ func (a attempt) failed(ctx context.Context, err error, wasSent bool) *failure {
 	case "OVERLOADED", "DISK_FULL", "STREAM_FULL":
 	default:
 		// Another call may have left the node already. A cancelled call says nothing about the node.
-		if f.retryable && t.current == a.address && !errors.Is(ctx.Err(), context.Canceled) {
+		if f.retryable && (t.current == a.address || a.isRedirected) && !errors.Is(ctx.Err(), context.Canceled) {
 			t.avoidedUntil[a.address] = time.Now().Add(avoidTime)
-			t.current = t.addresses[(slices.Index(t.addresses, a.address)+1)%len(t.addresses)]
+			if t.current == a.address {
+				t.current = t.addresses[(slices.Index(t.addresses, a.address)+1)%len(t.addresses)]
+			}
 		}
 	}
 	return f

@@ -66,6 +66,8 @@ type worker struct {
 	waiting     []*job
 	running     map[*job]bool
 	unconfirmed map[uint64]*pb.Settlement
+	// The deliveries that were released while they waited, until a node confirms that.
+	returning map[uint64]bool
 	// The number of jobs whose batches are on their way. They count against the concurrency, so that 1 keeps the results in order.
 	storing int
 	window  window
@@ -125,9 +127,10 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		held:        map[uint64]*job{},
 		running:     map[*job]bool{},
 		unconfirmed: map[uint64]*pb.Settlement{},
+		returning:   map[uint64]bool{},
 		window:      window,
 	}
-	w.results.bytesMax = batchBytesMax(w.timeout)
+	w.results.bytesMax, w.results.waitMax = batchBytesMax(w.timeout), w.timeout/10
 	w.results.call = func(request *pb.BatchRequest) error {
 		return c.calls.callUnlessFull(lifetime, request, &pb.BatchResponse{}, c.calls.limitOf(lifetime, request))
 	}
@@ -235,22 +238,46 @@ func (w *worker) abandonHandlers() {
 func (w *worker) releaseWaiting(kept int) {
 	kept = min(kept, len(w.waiting))
 	for _, job := range w.waiting[kept:] {
+		w.returning[job.Token] = true
+	}
+	// Before the releases, or the node would deliver those entries to this worker again.
+	w.sendWindow()
+	for _, job := range w.waiting[kept:] {
 		w.release(job)
 	}
 	w.waiting = slices.Delete(w.waiting, kept, len(w.waiting))
 }
 
-func (w *worker) accept(message *pb.LeasedEntries) {
-	now := time.Now()
-	if len(w.waiting) == 0 {
+// releaseBeyond releases the newest entries that wait, until the rest fits into a window of this size.
+func (w *worker) releaseBeyond(size int) {
+	if w.call != nil {
+		w.releaseWaiting(max(size-w.call.busy, 0))
+	}
+}
+
+// isPaused keeps the entries of a lone handler in their order: it accepts none that could overtake those on their way back to the group.
+func (w *worker) isPaused() bool {
+	return w.options.Concurrency == 1 && len(w.returning) > 0
+}
+
+func (w *worker) accept(call *consumeCall, message *pb.LeasedEntries) {
+	now, earlier, hasRetry := time.Now(), len(w.waiting), false
+	if earlier == 0 {
 		w.progressAt = now
 	}
 	for _, leased := range message.Entries {
-		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}, receivedAt: now}
+		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}, receivedAt: now, call: call}
+		hasRetry = hasRetry || job.DeliveryCount > 1
 		w.held[job.Token], w.waiting = job, append(w.waiting, job)
 	}
 	if w.isStopping {
 		w.releaseWaiting(0)
+	} else if w.isPaused() {
+		w.releaseWaiting(earlier)
+	}
+	if hasRetry {
+		// A crash would use up a delivery of each entry that waits, and this may be its last one.
+		w.returnToBase()
 	}
 	w.setLease(message.LeaseMs)
 	w.startHandlers()
@@ -287,7 +314,7 @@ func (w *worker) checkWaiting() {
 	untilLate := waitTimeMax - time.Since(w.waiting[0].receivedAt)
 	if untilLate <= 0 {
 		// Entries of a larger window can arrive after it has shrunk.
-		if max(w.window.size, len(w.waiting)) > w.window.base {
+		if max(w.window.size, len(w.waiting)+w.call.busy) > w.window.base {
 			w.shrink(min(w.window.size, w.window.base))
 		}
 		untilLate = waitTimeMax
@@ -298,14 +325,22 @@ func (w *worker) checkWaiting() {
 // shrink releases the entries that wait beyond a smaller window.
 func (w *worker) shrink(size int) {
 	w.window.resize(size)
-	// Before the releases, or the node would deliver those entries to this worker again.
-	w.sendWindow()
-	w.releaseWaiting(max(size-len(w.running)-w.storing, 0))
+	w.releaseBeyond(size)
+}
+
+func (w *worker) returnToBase() {
+	w.window.resize(min(w.window.size, w.window.base))
+	w.releaseBeyond(w.window.base)
 }
 
 // vacate gives the place of a job to the next one.
 func (w *worker) vacate(job *job) {
+	job.call.busy--
 	w.window.record(time.Since(job.startedAt))
+	// A circuit breaker cannot stop the entries that wait here, and more retries often follow a retry.
+	if job.hasFailed || job.DeliveryCount > 1 {
+		w.returnToBase()
+	}
 	w.sendWindow()
 	w.startHandlers()
 }

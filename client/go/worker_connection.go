@@ -23,9 +23,9 @@ func (w *worker) stayConnected(ctx context.Context) error {
 	var reportedAt time.Time
 	var previous *failure
 	// After a redirection, any node may serve the next call: the leader may be unreachable, or two nodes may name each other.
-	seeksLeader, isRedirected := true, false
+	seeksLeader, leader := true, ""
 	for failures := 0; ; failures++ {
-		attempt, err := w.client.transport.nextAttempt()
+		attempt, err := w.client.transport.attemptAt(leader)
 		if err != nil {
 			return err
 		}
@@ -33,7 +33,7 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if !hasConnected {
 			limit = time.Until(firstDeadline)
 		}
-		if isRedirected {
+		if attempt.isRedirected {
 			// If the leader is silent, time remains for a follower.
 			limit /= 2
 		}
@@ -45,7 +45,7 @@ func (w *worker) stayConnected(ctx context.Context) error {
 		if f.repeatsAtOnce {
 			continue
 		}
-		if isRedirected = f.isRedirection; isRedirected {
+		if leader = f.redirection; leader != "" {
 			seeksLeader = false
 			continue
 		}
@@ -104,8 +104,11 @@ func (w *worker) serve(ctx context.Context, attempt attempt, limit time.Duration
 		if err != nil {
 			return hasStarted, attempt.failed(ctx, err, true)
 		}
-		timer.Stop()
-		hasStarted = true
+		if !hasStarted {
+			timer.Stop()
+			attempt.started()
+			hasStarted = true
+		}
 		w.update(func() { w.receive(call, response) })
 	}
 }
@@ -115,7 +118,7 @@ func (w *worker) receive(call *consumeCall, response *pb.ConsumeResponse) {
 	case *pb.ConsumeResponse_Started:
 		w.resume(call, message.Started)
 	case *pb.ConsumeResponse_Entries:
-		w.accept(message.Entries)
+		w.accept(call, message.Entries)
 	case *pb.ConsumeResponse_Settled:
 		for _, result := range message.Settled.Results {
 			w.confirm(result)
@@ -166,7 +169,11 @@ func (w *worker) sendHeartbeats(call *consumeCall, interval time.Duration) {
 }
 
 func (w *worker) sendWindow() {
-	if size := uint32(w.window.size); w.call != nil && w.call.maxEntries != size {
+	size := uint32(w.window.size)
+	if w.isPaused() {
+		size = 0
+	}
+	if w.call != nil && w.call.maxEntries != size {
 		w.call.maxEntries = size
 		w.call.send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_MaxEntries{MaxEntries: size}})
 	}
@@ -205,6 +212,7 @@ func (w *worker) extendLeases() {
 // settle reports the end of a delivery, and repeats that until a node confirms it.
 func (w *worker) settle(job *job, settlement *pb.Settlement) {
 	delete(w.held, job.Token)
+	job.hasFailed = settlement.Action != pb.SettleAction_SETTLE_ACTION_ACK
 	settlement.Id, settlement.Token = toID(job.ID), job.Token
 	w.unconfirmed[job.Token] = settlement
 	if w.call != nil {
@@ -219,6 +227,8 @@ func (w *worker) release(job *job) {
 func (w *worker) confirm(result *pb.SettlementResult) {
 	if result.Action != pb.SettleAction_SETTLE_ACTION_EXTEND {
 		delete(w.unconfirmed, result.Token)
+		delete(w.returning, result.Token)
+		w.sendWindow()
 	} else if job := w.held[result.Token]; job != nil && result.Accepted {
 		job.isExtending = false
 	} else if job != nil {

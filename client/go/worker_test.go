@@ -41,11 +41,14 @@ func (n *fakeNode) start(t *testing.T) (endpoint string) {
 }
 
 // deliver serves a call with the entries 1-1 to 1-count, whose tokens are their numbers. They arrive together, whatever the window.
-func deliver(call pb.DeliveryService_ConsumeServer, count uint64, observe func(*pb.ConsumeRequest)) error {
+func deliver(call pb.DeliveryService_ConsumeServer, count uint64, observe func(*pb.ConsumeRequest), retries ...uint64) error {
 	send := func(response *pb.ConsumeResponse) { _ = call.Send(response) }
 	entries := &pb.LeasedEntries{LeaseMs: hourMs}
 	for n := range count {
 		entries.Entries = append(entries.Entries, &pb.LeasedEntry{Entry: &pb.Entry{Id: &pb.EntryId{Ms: 1, Seq: n + 1}}, Token: n + 1})
+	}
+	for _, token := range retries {
+		entries.Entries[token-1].DeliveryCount = 2
 	}
 	for {
 		request, err := call.Recv()
@@ -110,11 +113,41 @@ func TestTheEntriesOfAGrownWindowDoNotWaitBehindASlowHandler(t *testing.T) {
 	}
 	check(client.Consume(ctx, "s", "g", handler, millstream.ConsumeOptions{}))
 	<-returned
-	if len(windows) < 2 || windows[0] != 4 || windows[len(windows)-1] != 2 {
+	if len(windows) < 2 || windows[0] != 4 || windows[len(windows)-1] != 0 {
 		t.Errorf("the windows before the first release are %v", windows)
 	}
 	if !slices.Equal(released, []uint64{42, 43, 44, 45, 46, 47, 48, 49, 50}) {
 		t.Errorf("released: %v", released)
+	}
+}
+
+func TestAFailureOrARetryReleasesTheEntriesBeyondTheBase(t *testing.T) {
+	for _, c := range []struct {
+		failing uint64
+		retries []uint64
+		handled []uint64
+	}{{3, nil, []uint64{1, 2, 3, 4, 5}}, {0, []uint64{9}, []uint64{1, 2}}} {
+		node := &fakeNode{}
+		ctx, stop, client := connectTo(t, io.Discard, node.start(t))
+		settled := 0
+		node.consume = func(call pb.DeliveryService_ConsumeServer) error {
+			return deliver(call, 10, func(request *pb.ConsumeRequest) {
+				if settled += len(request.GetSettle().GetSettlements()); settled >= 10 {
+					stop()
+				}
+			}, c.retries...)
+		}
+		var handled []uint64
+		handler := func(_ context.Context, job millstream.Delivery) (*millstream.Batch, error) {
+			if handled = append(handled, job.Token); job.Token == c.failing {
+				return nil, io.EOF
+			}
+			return nil, nil
+		}
+		check(client.Consume(ctx, "s", "g", handler, millstream.ConsumeOptions{}))
+		if !slices.Equal(handled, c.handled) {
+			t.Errorf("handled %v instead of %v", handled, c.handled)
+		}
 	}
 }
 
