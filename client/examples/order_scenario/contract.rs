@@ -26,7 +26,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
         ("work", &[concurrency, prefetch, limit, grace]) => {
             let name = format!("rust-{}", std::process::id());
             let mut consumer = Consumer::new(&client, stream, "billing", name).temporary();
-            consumer = consumer.concurrency(concurrency).prefetch(prefetch).grace(seconds(grace));
+            consumer = consumer.concurrency(concurrency).grace(seconds(grace));
+            if std::env::var_os("DEFAULT_WINDOW").is_none() {
+                consumer = consumer.prefetch(prefetch);
+            }
             if 0 < limit {
                 consumer = consumer.handler_timeout(seconds(limit));
             }

@@ -193,8 +193,6 @@ def window(trial):
     """a slow job after fast ones: the grown window is returned"""
     if trial.client in ("cli", "stubs"):
         raise NotApplicable("the command line and stubs do not prefetch")
-    if trial.client == "rust":
-        raise NotApplicable("its program always sets the prefetch; the library's own tests cover the default")
     fast, behind, gate = names("fast", 500), names("behind", 100), trial.file("gate")
     trial.create_group(lease=600)
     trial.add(*fast)
