@@ -4,7 +4,9 @@
 //! where its object says. Nodes that move one at a time need not prove that, because the others tell them how far the archive has come.
 //! A cluster that has moved as a whole looks like a copy, so an operator must confirm it. Its writes go on meanwhile.
 
-use millstream_node_archive::{Archive, ArchiveError, NodeName, NodeObject};
+use std::time::Duration;
+
+use millstream_node_archive::{Archive, ArchiveError, Heartbeat, NodeName, NodeObject};
 
 use crate::handle::Archiver;
 use crate::ownership::SEE;
@@ -78,10 +80,25 @@ impl Archiver {
         if !self.replica.members().voters().contains(&id) {
             return Err(ArchiveError::Invalid(format!("node {id} has no vote; name only a voter in --endpoints")));
         }
+        self.check_original_has_stopped(&archive).await?;
         // A shorter window has its own delay.
         let window_ms = archive.node(id).await?.map_or(own.window_ms, |stored| stored.window_ms);
         archive.put_node(NodeName::Node(id), &NodeObject { window_ms, ..own }).await?;
         self.progress.check_all();
         Ok(true)
+    }
+
+    /// A copy that took the archive from a running original would leave that cluster's further writes without an archive.
+    async fn check_original_has_stopped(&self, archive: &Archive) -> Result<(), ArchiveError> {
+        let Some(Heartbeat { writer, .. }) = archive.heartbeat().await? else { return Ok(()) };
+        let silence = Duration::from_millis(self.world().clock.wall_ms().saturating_sub(writer.unix_ms));
+        let Some(left) = self.config().archive.silence_max().checked_sub(silence) else { return Ok(()) };
+        Err(ArchiveError::Invalid(format!(
+            "the cluster at {} wrote to the archive {} s ago, and may still run; if this is a copy, give it its own --archive, and if \
+             the cluster has moved, repeat this command in {} s",
+            writer.address,
+            silence.as_secs(),
+            left.as_secs() + 1
+        )))
     }
 }

@@ -302,11 +302,17 @@ fn a_copy_at_other_addresses_writes_nothing_to_the_archive_until_it_is_confirmed
     assert!(*a.content.objects() == before);
     original.boot(1).expect("it starts");
     assert_serves(&original);
+    copy.boot(1).expect("it starts");
+    wait_for_problem(&copy, "cluster accept new-address");
+    let refusal = accept(&copy, NewAddress).expect_err("the original runs").to_string();
+    assert!(refusal.contains("may still run"), "{refusal}");
+    copy.stop(1);
 
     // The original moves.
     restart(&mut original, |config| config.advertise = "moved:7420".to_owned());
     wait_for_problem(&original, "cluster accept new-address");
-    assert_eq!([accept(&original, NewAddress), accept(&original, NewAddress)], [Ok(true), Ok(false)]);
+    assert!(original.eventually("the silence of the old address", || accept(&original, NewAddress).ok()));
+    assert_eq!(accept(&original, NewAddress), Ok(false));
     assert_serves(&original);
     restart(&mut original, |_| {});
     assert_serves(&original);
