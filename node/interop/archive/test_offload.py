@@ -6,6 +6,7 @@ import shlex
 import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor, wait
+from datetime import UTC, datetime
 from contextlib import ExitStack
 from unittest import mock
 
@@ -39,10 +40,10 @@ class OffloadTest(unittest.TestCase):
     def cluster(self, *flags, count=3):
         return Nodes(self.stack, count, f"--archive={self.store.url}", *self.store.flags, *flags)
 
-    def start_on_small_disks(self, nodes):
+    def start_on_small_disks(self, nodes, disk_mib=DISK_MIB):
         """Each node gets a file system of its own, in a mount namespace."""
         program = nodes.folder / "small-disk"
-        mount = f'mount -t tmpfs -o size={DISK_MIB}m tmpfs {shlex.quote(str(nodes.folder))} && exec "$0" "$@"'
+        mount = f'mount -t tmpfs -o size={disk_mib}m tmpfs {shlex.quote(str(nodes.folder))} && exec "$0" "$@"'
         command = ["unshare", "--map-root-user", "--mount", "sh", "-c", mount]
         self.assertEqual(subprocess.run([*command, "true"], check=False).returncode, 0, "needs mount namespaces")
         program.write_text(f'#!/bin/sh\nexec {shlex.join([*command, os.environ["MILLSTREAM_NODE"]])} "$@"\n')
@@ -70,7 +71,9 @@ class OffloadTest(unittest.TestCase):
         self.assertEqual([process.poll() for process in nodes.processes.values()], [None] * 3, nodes.logs()[-5_000:])
 
     def test_small_disks_accept_other_writes_while_a_larger_stream_is_recovered(self):
-        nodes = self.start_on_small_disks(self.cluster(*SMALL_NODE))
+        # The replay needs room beside the reserve, but the stream is still larger than a disk. The short window makes the replay short.
+        flags = [*SMALL_NODE, "--archive-window=40s", "--log-bytes-kept=16MiB"]
+        nodes = self.start_on_small_disks(self.cluster(*flags), disk_mib=DISK_MIB * 3 // 2)
         count = 2 * (DISK_MIB << 20) // VALUE_BYTES
         nodes.call("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
         nodes.cli("offload", "events", "--keep-bytes=4MiB")
@@ -81,12 +84,15 @@ class OffloadTest(unittest.TestCase):
             redis.call("XGROUP", "SETID", "events", "g", count)
             for number in range(2, count + 1):
                 append(redis, number)
-            eventually("the uploads", lambda: nodes.cli("offload", "events")[0]["local_entries"] < 150)
+                # sled keeps the space that it once had, and a disk that was full would have no room for the replay.
+                if number % 128 == 0:
+                    eventually("the uploads", lambda: nodes.cli("offload", "events")[0]["local_entries"] < 150)
+            # `history` would need room for all entries in the archive.
+            moment = datetime.now(UTC).isoformat()
             redis.call("DEL", "events")
             eventually("room for an entry", lambda: redis.call("XADD", "other", "*", "f", "v"))
-            [deletion] = nodes.cli("history", "events")
             with ThreadPoolExecutor() as pool:
-                recovery = pool.submit(nodes.cli, "recover", "events", "--before-index", deletion["log_index"])
+                recovery = pool.submit(nodes.cli, "recover", "events", "--before", moment)
                 while not wait([recovery], timeout=0.05).done:
                     redis.call("XADD", "other", "*", "f", "v")
                 recovery.result()

@@ -264,7 +264,7 @@ async fn a_batch_that_leaves_no_entries_does_not_end_blocked_reads() {
     ];
     let before = node.trace().0;
     c.batches.batch(pb::BatchRequest { operations, ..Default::default() }).await.expect("done");
-    eventually("the batch", || node.trace().0 == before + 1).await;
+    eventually("the batch and an empty read", || node.trace().0 == before + 2).await;
     node.waiting(1).await;
     let entry = c.append("s", "x").await;
     assert_eq!(delivered_ids(&ada.await.expect("not aborted").expect("delivered")), [entry]);

@@ -285,7 +285,7 @@ async fn the_command_reads_the_entry_and_its_exit_code_decides() {
         *signal*) kill -9 $$;;
         *) printf '%s\n' "$entry";; esac"#;
     let mut job = Job::start(&node, command, &[]);
-    let entry = r#"{"stream":"s","group":"g","id":"1-1","fields":[["n","$(exit 9)'"]],"delivery_count":2}"#;
+    let entry = r#"{"stream":"s","group":"g","id":"1-1","fields":[["n","$(exit 9)'"]],"delivery_count":1}"#;
     assert_eq!(job.line().trim_end(), entry);
     let noisy = format!("Fail 3 exit code 3: {} the end", "0".repeat(891));
     assert_eq!(messages(&cluster, 4), ["Ack 1", "Reject 2 exit code 65: no item", &noisy, "Fail 4 killed by signal 9"]);

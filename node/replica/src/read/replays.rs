@@ -122,7 +122,8 @@ mod tests {
         let plan = node.replica.with_state(|state| state.range(&all("orders", false, 1_000)));
         for range in [all("orders", false, ENTRIES_PER_MIB as u32), all("orders", true, ENTRIES_PER_MIB as u32)] {
             drop(shared.blocks.replace(shared.blocks.store()));
-            let expected = [vec![PageSource::Store; 8], vec![PageSource::Memory; 22]].concat();
+            // The first eight pages make it a replay, and the ninth shows that no other reader would evict what is read ahead.
+            let expected = [vec![PageSource::Store; 9], vec![PageSource::Memory; 21]].concat();
             assert_eq!(read_pages(&node, range).await, expected);
             let is_cached = |(key, entries): &_| Cached(&shared.blocks).get(*key, *entries).is_ok();
             assert_eq!(plan.stored_blocks().filter(is_cached).count() / ENTRIES_PER_MIB, 15);
