@@ -302,6 +302,7 @@ def dependency(trial):
     jobs, service = names("job", 3), trial.file("service")
     trial.redis.xgroup_create(trial.stream, "billing", "0", mkstream=True)
     trial.run("policy").succeed()
+    trial.redis.execute_command("XGROUP", "POLICY", trial.stream, "billing", "UPDATE", "LEASE", 30_000)
     trial.add(*(f"{name} need={service}" for name in jobs))
     worker = trial.work(concurrency=len(jobs))
     worker.wait_for("the failures", lambda: trial.policy()["failed"] >= len(jobs))
