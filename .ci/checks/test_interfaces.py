@@ -44,7 +44,7 @@ class Interfaces(unittest.TestCase):
             "Tls": ("__init__", '    "Tls",\n', ""),
             "Client.redrive": ("_blocking", "    redrive = ", "    _redrive = "),
             "Producer.flush: requires added": ("_blocking", "def flush(self)", "def flush(self, added: int)"),
-            "Producer.send: fields by name": ("_blocking", "fields: Fields,\n        *,", "fields: Fields,\n        /,\n        *,"),
+            "Producer.send: fields by name": ("_blocking", "    fields: Fields,\n", "    fields: Fields, /,\n"),
             "Producer.close: def -> None": ("_blocking", "def close(", "async def close("),
             "Entry.get: name at position 1": ("_types", "def get(self, ", "def get(self, *, "),
             "Entry.text: name accepts bytes": ("_types", "text(self, name: str | bytes)", "text(self, name: str)"),

@@ -71,7 +71,8 @@ class OffloadTest(unittest.TestCase):
         self.assertEqual([process.poll() for process in nodes.processes.values()], [None] * 3, nodes.logs()[-5_000:])
 
     def test_small_disks_accept_other_writes_while_a_larger_stream_is_recovered(self):
-        # The replay needs room beside the reserve, but the stream is still larger than a disk. The short window makes the replay short.
+        # The replay needs room beside the reserve, but the stream is still larger than a disk.
+        # The short window makes the replay short.
         flags = [*SMALL_NODE, "--archive-window=40s", "--log-bytes-kept=16MiB"]
         nodes = self.start_on_small_disks(self.cluster(*flags), disk_mib=DISK_MIB * 3 // 2)
         count = 2 * (DISK_MIB << 20) // VALUE_BYTES
