@@ -7,10 +7,13 @@ import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueF
 import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
-import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, sizeOf } from './request-size.js';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from './request-size.js';
 import { abortable, throwIfAborted, within } from './signals.js';
 import type { Tracing } from './tracing.js';
 import type { CallOptions, EntryId, Fields, IdempotencyKey } from './types.js';
+
+/** The tags and lengths of an encoded field, and those of an encoded operation. */
+const OVERHEAD_BYTES = 12;
 
 export interface ProducerOptions {
   /** The maximum number of entries without a result. Default: 100,000. */
@@ -49,6 +52,8 @@ export class Producer {
   readonly #producers: Producers;
   readonly #tracing?: Tracing;
   readonly #stream: string;
+  /** The size of an operation without its fields. */
+  readonly #operationBytes: number;
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   /** The entries without a result, beginning with those of the batch in progress. */
@@ -73,6 +78,7 @@ export class Producer {
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
     this.#stream = check.text('stream', stream);
+    this.#operationBytes = Buffer.byteLength(stream) + OVERHEAD_BYTES;
     this.#maxEntries = check.integer('maxEntries', maxEntries, 1);
     this.#maxBytes = check.integer('maxBytes', maxBytes, 1);
     // In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an abandoned
@@ -143,7 +149,10 @@ export class Producer {
   #prepare(fields: Fields, key?: IdempotencyKey): Prepared {
     const append = { stream: this.#stream, fields: toFields(fields), idempotency: optional(key, toIdempotency) };
     this.#tracing?.create(append);
-    return { operation: { operation: { case: 'append', value: append } }, bytes: sizeOf(append) };
+    // The size also counts against `maxBytes`, so the generous estimate for results would fill the queue too early.
+    const others = this.#operationBytes + (key ? Buffer.byteLength(key.producer + key.key) + OVERHEAD_BYTES : 0);
+    const bytes = append.fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, others);
+    return { operation: { operation: { case: 'append', value: append } }, bytes };
   }
 
   #hasRoom({ bytes }: Prepared): boolean {

@@ -78,6 +78,14 @@ for (const limit of ['maxEntries', 'maxBytes']) {
   });
 }
 
+scenario('many small fields count little more than their size against maxBytes', async ({ client, stream }) => {
+  const fields = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`name${n}`, '0123456789']));
+  const producer = client.producer(stream, { maxBytes: 40_000 });
+  const ids = await Promise.all(Array.from({ length: 100 }, () => producer.append(fields)));
+  assert.equal(new Set(ids).size, 100);
+  await producer.close();
+});
+
 scenario('appendAll leaves an endless source after an error or an abort', async ({ client, stream }) => {
   let read = 0;
   function* endless(first) {
