@@ -105,8 +105,9 @@ fn copy_elsewhere(cluster: &mut Cluster) -> Result<(), Failure> {
     let append = async move { Client::connect(options)?.append(Append::to(SITE_STREAM).field("job", "0")).await };
     let appended = sites.join(sites.cluster.spawn_client(append))?;
     ensure(Check::ServiceReturns, "a node at a new address accepts writes", appended.is_ok(), sites.cluster)?;
-    // Until the original counts as stopped.
-    sites.run_for(secs(160))?;
+    // The original counts as stopped after 150 s, which is longer than one wait may be.
+    sites.run_for(secs(80))?;
+    sites.run_for(secs(80))?;
     let is_untouched = !before.is_empty() && objects(sites.cluster) == before;
     ensure(Check::NoMistakeDestroysData, "the copy leaves the archive as it is", is_untouched, sites.cluster)?;
 
