@@ -44,6 +44,10 @@ pub const IDEMPOTENCY_KEYS_MAX: u32 = 10_000;
 /// The default number of idempotency keys remembered per producer. Redis has 100, with which a retry after 100 other appends is stored
 /// twice.
 pub const IDEMPOTENCY_KEYS_DEFAULT: u32 = IDEMPOTENCY_KEYS_MAX;
+/// The time for which a stream remembers the keys of webhooks, in seconds: three days, for which some senders repeat a delivery.
+pub const WEBHOOK_KEY_DURATION_S: u32 = 3 * 86_400;
+/// The maximum number of those keys in one stream.
+pub const WEBHOOK_KEYS_MAX: u32 = 1_000_000;
 /// Idempotency keys in one row.
 pub const IDEMPOTENCY_PAGE_KEYS: u64 = 128;
 /// Operations in one batch, unless it is a [transaction](crate::BatchMode::Transaction), which only its size limits.

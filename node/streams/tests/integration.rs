@@ -24,3 +24,4 @@ mod schedules;
 mod stored_values;
 mod support;
 mod values;
+mod webhooks;

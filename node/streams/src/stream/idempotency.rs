@@ -8,6 +8,9 @@ use crate::limits::{PRODUCER_BYTES_MAX, PRODUCER_STORED_BYTES_MAX};
 use crate::types::entry::Fields;
 use crate::types::names::NameError;
 
+/// Its first byte keeps it apart from the names that people choose.
+const WEBHOOK_PRODUCER: &[u8] = b"\0webhooks";
+
 /// How a producer id or key is stored: as it is, or, if it has more than [`PRODUCER_STORED_BYTES_MAX`] bytes, as its
 /// first bytes and the XXH3-128 of all, little-endian. This must never change, since it is part of the state.
 fn shortened(bytes: Bytes) -> Bytes {
@@ -73,6 +76,15 @@ opaque! {
 opaque! {
     /// Identifies one append of a producer: 1 to [`PRODUCER_BYTES_MAX`] bytes.
     IdempotencyKey
+}
+
+impl ProducerId {
+    /// The producer of webhooks. Their senders retry for days, so the settings of a stream do not apply to its keys.
+    pub const WEBHOOKS: ProducerId = ProducerId(Bytes::from_static(WEBHOOK_PRODUCER));
+
+    pub(crate) fn is_of_webhooks(&self) -> bool {
+        self.0 == WEBHOOK_PRODUCER
+    }
 }
 
 /// Prevents duplicate appends by a key that is remembered for a limited time, in any session (IDMP, IDMPAUTO).

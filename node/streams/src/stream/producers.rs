@@ -9,7 +9,7 @@ use super::idempotency::{IdempotencyKey, ProducerId};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
-use crate::limits::{IDEMPOTENCY_KEY_MEMORY_BYTES, IDEMPOTENCY_PAGE_KEYS};
+use crate::limits::{IDEMPOTENCY_KEY_MEMORY_BYTES, IDEMPOTENCY_PAGE_KEYS, WEBHOOK_KEYS_MAX};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
@@ -40,14 +40,31 @@ pub(crate) struct Producers {
     records: CowMap<u64, Record>,
     /// The producers with at least one key.
     by_producer: CowMap<ProducerId, Keys>,
-    /// Entry and number of each key: the order in which they expire.
-    by_id: CowSet<(EntryId, u64)>,
+    /// Entry and number of each key: the order in which they expire. By [`Lifetime`].
+    by_id: [CowSet<(EntryId, u64)>; 2],
     /// What a quota counts for the keys.
     memory_bytes: u64,
     /// Pages that changed since the last freeze, including deleted ones.
     dirty: CowSet<u64>,
     /// The approximate size of those pages.
     dirty_bytes: u64,
+}
+
+/// What decides how long a key is remembered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lifetime {
+    /// The settings of the stream.
+    Configured,
+    /// See [`ProducerId::WEBHOOKS`].
+    OfWebhooks,
+}
+
+impl Lifetime {
+    pub(crate) const ALL: [Lifetime; 2] = [Lifetime::Configured, Lifetime::OfWebhooks];
+
+    pub(crate) fn of(producer: &ProducerId) -> Lifetime {
+        if producer.is_of_webhooks() { Lifetime::OfWebhooks } else { Lifetime::Configured }
+    }
 }
 
 /// The keys of one producer, at least one.
@@ -99,7 +116,7 @@ impl Producers {
             counters,
             records: CowMap::new(),
             by_producer: CowMap::new(),
-            by_id: CowSet::new(),
+            by_id: [CowSet::new(), CowSet::new()],
             memory_bytes: 0,
             dirty: CowSet::new(),
             dirty_bytes: 0,
@@ -138,6 +155,7 @@ impl Producers {
 
     /// Records a key for an entry, and removes the oldest keys of its producer beyond `keys_max`.
     pub(crate) fn record(&mut self, producer: &ProducerId, key: &IdempotencyKey, id: EntryId, keys_max: u32) {
+        let keys_max = if producer.is_of_webhooks() { WEBHOOK_KEYS_MAX } else { keys_max };
         // An expired key that was not removed yet.
         if let Some(&stale) = self.by_producer.get(producer).and_then(|keys| keys.numbers.get(key)) {
             self.remove(stale);
@@ -158,14 +176,14 @@ impl Producers {
     }
 
     /// The millisecond part of the smallest id that has a key; `None` if there are no keys.
-    pub(crate) fn oldest_ms(&self) -> Option<u64> {
-        self.by_id.first().map(|(id, _)| id.ms)
+    pub(crate) fn oldest_ms(&self, lifetime: Lifetime) -> Option<u64> {
+        self.by_id[lifetime as usize].first().map(|(id, _)| id.ms)
     }
 
     /// Removes at most `limit` keys of entries whose ids have the millisecond part `ms` or less; returns their number.
-    pub(crate) fn expire(&mut self, ms: u64, limit: u64) -> u64 {
+    pub(crate) fn expire(&mut self, lifetime: Lifetime, ms: u64, limit: u64) -> u64 {
         let mut expired = 0;
-        while let Some(&(id, number)) = self.by_id.first()
+        while let Some(&(id, number)) = self.by_id[lifetime as usize].first()
             && id.ms <= ms
             && expired < limit
         {
@@ -175,11 +193,9 @@ impl Producers {
         expired
     }
 
-    /// Removes all keys. The counters are kept.
+    /// Removes the keys to which the settings of the stream apply. The counters are kept.
     pub(crate) fn clear(&mut self) {
-        while let Some((&number, _)) = self.records.first_key_value() {
-            self.remove(number);
-        }
+        self.expire(Lifetime::Configured, u64::MAX, u64::MAX);
     }
 
     /// False if the producer already has the key.
@@ -193,7 +209,7 @@ impl Producers {
         let Some(keys) = self.by_producer.get_mut(&record.producer) else { return false };
         let is_new = keys.numbers.insert(record.key.clone(), number).is_none();
         keys.oldest_first.insert(number);
-        self.by_id.insert((record.id, number));
+        self.by_id[Lifetime::of(&record.producer) as usize].insert((record.id, number));
         self.mark_dirty(page_of(number));
         self.dirty_bytes += record.stored_bytes();
         self.memory_bytes += record.memory_bytes();
@@ -210,7 +226,7 @@ impl Producers {
                 self.by_producer.remove(&record.producer);
             }
         }
-        self.by_id.remove(&(record.id, number));
+        self.by_id[Lifetime::of(&record.producer) as usize].remove(&(record.id, number));
         self.memory_bytes -= record.memory_bytes();
         if !self.mark_dirty(page_of(number)) {
             self.dirty_bytes -= record.stored_bytes();
@@ -325,12 +341,19 @@ mod tests {
         for (name, ms) in [("a", 5), ("b", 3), ("c", 4)] {
             producers.record(&producer(name), &key("k"), id(ms), 10);
         }
-        assert_eq!(producers.oldest_ms(), Some(3));
-        assert_eq!((producers.expire(2, 9), producers.expire(4, 1), producers.expire(4, 9)), (0, 1, 1));
+        assert_eq!(producers.oldest_ms(Lifetime::Configured), Some(3));
+        assert_eq!(
+            (
+                producers.expire(Lifetime::Configured, 2, 9),
+                producers.expire(Lifetime::Configured, 4, 1),
+                producers.expire(Lifetime::Configured, 4, 9)
+            ),
+            (0, 1, 1)
+        );
         assert_eq!((producers.len(), producers.find(&producer("a"), &key("k"))), (1, Some(id(5))));
         producers.clear();
         assert_eq!((producers.len(), producers.keys(), producers.counters().added), (0, 0, 3));
-        assert_eq!(producers.oldest_ms(), None);
+        assert_eq!(producers.oldest_ms(Lifetime::Configured), None);
     }
 
     #[test]
@@ -394,8 +417,8 @@ mod tests {
                         }
                     }
                     Step::Expire(ms) => {
-                        let expired = producers.expire(ms, u64::MAX);
-                        prop_assert!(producers.oldest_ms().is_none_or(|oldest| ms < oldest));
+                        let expired = producers.expire(Lifetime::Configured, ms, u64::MAX);
+                        prop_assert!(producers.oldest_ms(Lifetime::Configured).is_none_or(|oldest| ms < oldest));
                         prop_assert!(expired as usize + producers.keys() <= 300);
                     }
                     Step::Clear => producers.clear(),
@@ -431,7 +454,7 @@ mod tests {
             });
             let restored = Producers::restore(producers.counters(), pages.collect()).unwrap();
             prop_assert!(restored.records.iter().eq(&producers.records));
-            prop_assert!(restored.by_id.iter().eq(producers.by_id.iter()));
+            prop_assert!(restored.by_id.iter().flat_map(CowSet::iter).eq(producers.by_id.iter().flat_map(CowSet::iter)));
             prop_assert_eq!(restored.len(), producers.len());
         }
     }

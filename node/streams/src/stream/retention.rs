@@ -7,21 +7,32 @@ use super::entries::BlockSpan;
 use super::finished_trim::Charge;
 use super::group::Group;
 use super::idempotency::{IdempotencyKey, ProducerId};
+use super::producers::Lifetime;
 use super::references::References;
 use super::removal::Trimming;
 use super::trim::Bound;
 use crate::encoding::block::BlockError;
 use crate::limits::{
     FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_BYTES, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS,
+    WEBHOOK_KEY_DURATION_S,
 };
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
 
 impl StreamConfig {
+    /// For how long an idempotency key is remembered.
+    fn key_duration_ms(&self, lifetime: Lifetime) -> u64 {
+        let seconds = match lifetime {
+            Lifetime::Configured => self.idempotency_duration_s,
+            Lifetime::OfWebhooks => WEBHOOK_KEY_DURATION_S,
+        };
+        u64::from(seconds) * 1000
+    }
+
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
-    pub(crate) fn expired_ms(&self, now_ms: u64) -> Option<u64> {
-        now_ms.checked_sub(u64::from(self.idempotency_duration_s) * 1000)
+    fn expired_ms(&self, lifetime: Lifetime, now_ms: u64) -> Option<u64> {
+        now_ms.checked_sub(self.key_duration_ms(lifetime))
     }
 }
 
@@ -78,9 +89,9 @@ impl Stream {
     /// The time from which [`Stream::enforce_retention`] has something to delete, unless the stream changes before. It may
     /// find nothing if entries that a group refers to are kept, since only reading the entries shows which those are.
     pub(crate) fn deadline_ms(&self) -> Option<u64> {
-        let duration_ms = u64::from(self.config.idempotency_duration_s) * 1000;
-        let of_keys = self.producers().oldest_ms().and_then(|ms| ms.checked_add(duration_ms));
-        of_keys.into_iter().chain(self.trim_deadline_ms()).min()
+        let of_keys =
+            |lifetime| self.producers().oldest_ms(lifetime)?.checked_add(self.config.key_duration_ms(lifetime));
+        Lifetime::ALL.into_iter().filter_map(of_keys).chain(self.trim_deadline_ms()).min()
     }
 
     /// The same for its entries alone.
@@ -214,13 +225,19 @@ impl Stream {
     /// The entry that the producer appended with this key; `None` if there is none, or if the key has expired at
     /// `now_ms`.
     pub(crate) fn appended_under(&self, producer: &ProducerId, key: &IdempotencyKey, now_ms: u64) -> Option<EntryId> {
-        let expired_ms = self.config().expired_ms(now_ms);
+        let expired_ms = self.config().expired_ms(Lifetime::of(producer), now_ms);
         self.producers().find(producer, key).filter(|id| expired_ms.is_none_or(|expired_ms| expired_ms < id.ms))
     }
 
     /// Removes at most `limit` expired idempotency keys, the oldest first; returns their number.
     pub(crate) fn expire_keys(&mut self, now_ms: u64, limit: u64) -> u64 {
-        self.config().expired_ms(now_ms).zip(self.producers.as_mut()).map_or(0, |(ms, keys)| keys.expire(ms, limit))
+        let mut expired = 0;
+        for lifetime in Lifetime::ALL {
+            if let Some((ms, keys)) = self.config().expired_ms(lifetime, now_ms).zip(self.producers.as_mut()) {
+                expired += keys.expire(lifetime, ms, limit - expired);
+            }
+        }
+        expired
     }
 }
 

@@ -423,6 +423,7 @@ impl Command {
     pub fn needs_newest_level(&self) -> bool {
         let is_sparing = |retention: Retention| retention.references == References::Spare;
         self.operations().any(|operation| match operation {
+            Command::Append(append) => append.idempotency.as_ref().is_some_and(|it| it.producer.is_of_webhooks()),
             Command::SetRecurring(set) => set.declarer.is_some(),
             Command::CreateCluster(_) | Command::DeclareQueue(_) => true,
             Command::SetPolicy(set) => set.needs_newest_level(),
