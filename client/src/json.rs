@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use bytes::Bytes;
+use millstream_proto::json_fields::{self, JSON_FIELDS, NOT_PROPERTIES, Property};
 use millstream_proto::v1 as pb;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _, Unexpected};
@@ -11,24 +11,6 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_path_to_error::Segment;
 
 use crate::{Append, Delivery, Entry, EntryId, Failure, RecurringSchedule, Schedule};
-
-/// The field that names the fields whose values are JSON. All others are text. A name without a field is null.
-const JSON_FIELDS: &str = "json-fields";
-/// The fields that the libraries and the server add.
-const NOT_PROPERTIES: [&str; 12] = [
-    JSON_FIELDS,
-    "traceparent",
-    "tracestate",
-    "schedule-name",
-    "schedule-planned",
-    "schedule-missed",
-    "dead-letter-stream",
-    "dead-letter-id",
-    "dead-letter-group",
-    "dead-letter-consumer",
-    "dead-letter-deliveries",
-    "dead-letter-reason",
-];
 
 /// Why an entry does not fit a type.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,30 +27,14 @@ impl fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
-/// The fields are in the order of their names, so that equal values are equal requests.
 fn encode(value: &impl Serialize) -> serde_json::Result<Vec<pb::Field>> {
     let json = serde_json::to_string(value)?;
     let properties: BTreeMap<String, &RawValue> = serde_json::from_str(&json)?;
-    if let Some(name) = NOT_PROPERTIES.iter().find(|name| properties.contains_key(**name)) {
-        return Err(serde_json::Error::custom(format_args!("the name {name} is reserved")));
+    let mut values = BTreeMap::new();
+    for (name, json) in properties {
+        values.insert(name, Property::of(json)?);
     }
-    let field = |name: &str, value: String| pb::Field { name: Bytes::from(name.to_owned()), value: value.into() };
-    let (mut fields, mut json_fields) = (Vec::new(), Vec::new());
-    for (name, value) in &properties {
-        if value.get().starts_with('"') {
-            fields.push(field(name, serde_json::from_str(value.get())?));
-            continue;
-        }
-        // Filters, ordering keys and deadlines would take the text `null` for a value.
-        if value.get() != "null" {
-            fields.push(field(name, value.get().to_owned()));
-        }
-        json_fields.push(name);
-    }
-    if !json_fields.is_empty() || fields.is_empty() {
-        fields.push(field(JSON_FIELDS, serde_json::to_string(&json_fields)?));
-    }
-    Ok(fields)
+    json_fields::encode(values).map_err(serde_json::Error::custom)
 }
 
 type Properties = BTreeMap<String, Box<RawValue>>;

@@ -6,6 +6,8 @@
 
 #[cfg(feature = "services")]
 mod codec;
+#[cfg(feature = "json")]
+pub mod json_fields;
 pub mod reasons;
 pub mod status;
 mod yielding;
