@@ -1,56 +1,37 @@
 //! Keeps other web sites away from the console. This matters most without users: any page that an operator opens could
 //! otherwise reach a console on loopback through the operator's browser.
 
-use std::net::IpAddr;
-
 use axum::response::{IntoResponse, Response};
 use http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
+use millstream_node_service::Sites;
 
 /// Permits only the console's own files: no inline scripts or styles, and no frames around it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-pub(super) struct Guard {
-    hosts: Vec<String>,
-}
-
-impl Guard {
-    pub(super) fn new(hosts: Vec<String>) -> Self {
-        Self { hosts }
+/// Returns the response for a request that must not reach a page.
+pub(super) fn refusal<B>(sites: &Sites, request: &Request<B>) -> Option<Response> {
+    if sites.own_host(request).is_none() {
+        let text =
+            "The console does not know this host name. Use an IP address, or add the name with --console-host.\n";
+        return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());
     }
-
-    /// Returns the response for a request that must not reach a page.
-    pub(super) fn refusal<B>(&self, request: &Request<B>) -> Option<Response> {
-        let headers = request.headers();
-        let Some(host) = host(headers).filter(|host| self.is_own(host.host())) else {
-            let text =
-                "The console does not know this host name. Use an IP address, or add the name with --console-host.\n";
-            return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());
-        };
-        let is_permitted = if matches!(*request.method(), Method::GET | Method::HEAD) {
-            // Links from other sites work, but those sites cannot load or embed anything.
-            matches!(header(headers, "sec-fetch-site"), None | Some("same-origin" | "none"))
-                || header(headers, "sec-fetch-dest") == Some("document")
-        } else {
-            // Browsers send Sec-Fetch-Site only to secure addresses, but Origin always. A proxy may add TLS, so both schemes count.
-            let origin = header(headers, ORIGIN.as_str()).and_then(|origin| origin.split_once("://"));
-            matches!(header(headers, "sec-fetch-site"), None | Some("same-origin"))
-                && origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host.as_str()))
-        };
-        (!is_permitted)
-            .then(|| (StatusCode::FORBIDDEN, "The console accepts no requests from other sites.\n").into_response())
-    }
-
-    /// For DNS rebinding, an attacker needs a name of its own. So every IP address is safe.
-    fn is_own(&self, host: &str) -> bool {
-        let name = host.strip_suffix('.').unwrap_or(host);
-        name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-            || !name.is_empty() && self.hosts.iter().any(|known| known.eq_ignore_ascii_case(name))
-    }
+    let headers = request.headers();
+    let is_permitted = if matches!(*request.method(), Method::GET | Method::HEAD) {
+        // Links from other sites work, but those sites cannot load or embed anything.
+        !Sites::is_from_other_site(request) || header(headers, "sec-fetch-dest") == Some("document")
+    } else {
+        // Only the console's own forms write.
+        !Sites::is_from_other_site(request)
+            && headers.contains_key(ORIGIN)
+            && header(headers, "sec-fetch-site") != Some("none")
+    };
+    (!is_permitted)
+        .then(|| (StatusCode::FORBIDDEN, "The console accepts no requests from other sites.\n").into_response())
 }
 
 /// The host and port that the browser has asked for.

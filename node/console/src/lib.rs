@@ -40,9 +40,9 @@ use axum::extract::DefaultBodyLimit;
 use axum::response::Response;
 use axum::routing::get;
 use futures::future::BoxFuture;
-use guard::Guard;
 use http::Request;
 use millstream_node_admin::Admin;
+use millstream_node_service::Sites;
 use pages::{
     cluster, dead_letters, entries, entry, group, groups, key, keys, login, overview, policy, scheduled, streams, usage,
 };
@@ -103,11 +103,11 @@ pub fn handler(
         .route("/assets/{name}", get(assets::serve))
         .fallback(page(|_| Box::pin(async { Err(failure::Failure::not_found("The console has no such page.")) })))
         .with_state(console);
-    let guard = Arc::new(Guard::new(options.hosts));
+    let sites = Arc::new(Sites::new(options.hosts));
     move |request| {
-        let (router, guard) = (router.clone(), guard.clone());
+        let (router, sites) = (router.clone(), sites.clone());
         Box::pin(async move {
-            let Ok(response) = match guard.refusal(&request) {
+            let Ok(response) = match guard::refusal(&sites, &request) {
                 Some(refusal) => Ok(refusal),
                 None => router.oneshot(request.map(Body::new)).await,
             };

@@ -51,7 +51,7 @@ use measure::limit_refusals::LimitWarnings;
 use measure::redeliveries::Redeliveries;
 pub use measure::{Records, operations};
 use millstream_node_access::Access;
-pub use millstream_node_access::{Caller, Denied, Origin};
+pub use millstream_node_access::{Caller, Denied, Origin, Sites};
 use millstream_node_archive::ArchiveError;
 use millstream_node_archiver::Archiver;
 use millstream_node_config::Limits;
