@@ -95,6 +95,15 @@ def fixtures() -> Iterator[list[list[bytes]]]:
         yield [[word.encode(), *map(bytes.fromhex, rest)] for word, *rest in map(str.split, path.read_text().splitlines())]
 
 
+HTTP = [
+    b'/Append\n{"stream": "s", "fields": {"a": "b", "n": [1.5, {"c": null}], "r": {"$base64": "/w=="}}, "id": {"explicit": "1-0"}}',
+    b'/Append\n{"fields": [["a", "b"], ["a", "\\ud83d\\ude00"]], "request": {"key": "k"}, "trim": {"maxLength": "5"}}',
+    b'/Read\n{"streams": [{"stream": "s", "after": "0-0"}], "wait": "1.5s", "options": {"consistency": "CONSISTENCY_LOCAL"}}',
+    b'/Batch\n{"operations": [{"setHashFields": {"fields": {"a": null}}}], "guards": [{"stream": "s", "absent": true}]}',
+    b'/Range\n\x12\x27\x0a\x02\x08\x01\x12\x0b\x0a\x01a\x12\x06[1, 2]\x12\x14\x0a\x0bjson-fields\x12\x05["a"]',
+]
+
+
 def main(folder: Path) -> None:
     stores = [[line[1:] for line in lines if line[0] == b"row"] for lines in fixtures()]
     rows = [row for store in stores for row in store]
@@ -103,6 +112,7 @@ def main(folder: Path) -> None:
     seeds = {
         "resp": RESP,
         "commands": list(commands()),
+        "http": HTTP,
         "lua": LUA,
         "cjson": JSON,
         "cmsgpack": MSGPACK,

@@ -2,6 +2,7 @@
 #![no_main]
 
 mod commands;
+mod http;
 mod repetition;
 mod resp;
 mod scripts;
@@ -17,6 +18,7 @@ use std::sync::LazyLock;
 static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("MILLSTREAM_FUZZ_TARGET").as_deref() {
     Ok("resp") => resp::requests,
     Ok("commands") => commands::requests,
+    Ok("http") => http::calls,
     Ok("lua") => scripts::source,
     Ok("cjson") => scripts::cjson,
     Ok("cmsgpack") => scripts::cmsgpack,

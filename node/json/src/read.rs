@@ -1,0 +1,111 @@
+//! Reads a message in [`Format::Text`](crate::Format::Text).
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+
+use prost::Message;
+use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Value};
+use serde_json::value::RawValue;
+
+use crate::fields;
+use crate::invalid::Invalid;
+use crate::values::{ENTRY_ID, FIELD, WELL_KNOWN, bytes, list, object, parse_id, string};
+
+const SET_HASH_FIELDS: &str = "millstream.v1.SetHashFieldsRequest";
+
+/// `json` must be [compact](crate::compact), which limits this recursion.
+pub(crate) fn message(descriptor: &MessageDescriptor, json: &RawValue) -> Result<DynamicMessage, Invalid> {
+    if descriptor.full_name() == ENTRY_ID {
+        return dynamic(descriptor, &parse_id(&string(json).unwrap_or_default())?);
+    }
+    if descriptor.package_name() == WELL_KNOWN {
+        let mut deserializer = serde_json::Deserializer::from_str(json.get());
+        return DynamicMessage::deserialize(descriptor.clone(), &mut deserializer).map_err(Invalid::of_json);
+    }
+    let (mut message, mut numbers) = (DynamicMessage::new(descriptor.clone()), BTreeSet::new());
+    for (name, json) in object(json)? {
+        let field = descriptor.get_field_by_json_name(&name).or_else(|| descriptor.get_field_by_name(&name));
+        let field = field.ok_or_else(|| unknown_property(descriptor).within(&name))?;
+        if !numbers.insert(field.number()) {
+            return Err(Invalid::new("occurs twice").within(&name));
+        }
+        if json.get() != "null" {
+            set(&mut message, &field, json).map_err(|error| error.within(&name))?;
+        }
+    }
+    Ok(message)
+}
+
+fn unknown_property(descriptor: &MessageDescriptor) -> Invalid {
+    let names: Vec<String> = descriptor.fields().map(|field| field.json_name().to_owned()).collect();
+    Invalid::new(format!("is unknown; {} has: {}", descriptor.name(), names.join(", ")))
+}
+
+fn set(message: &mut DynamicMessage, field: &FieldDescriptor, json: &RawValue) -> Result<(), Invalid> {
+    if let Some(oneof) = field.containing_oneof()
+        && let Some(other) = oneof.fields().find(|other| message.has_field(other))
+    {
+        return Err(Invalid::new(format!("cannot be combined with {}", other.json_name())));
+    }
+    let kind = field.kind();
+    let value = match kind.as_message() {
+        Some(pair) if field.is_map() => map(pair, json)?,
+        Some(descriptor) if field.is_list() && descriptor.full_name() == FIELD => {
+            let fields = fields::read(json, field.parent_message().full_name() == SET_HASH_FIELDS)?;
+            let converted = fields.iter().map(|field| dynamic(descriptor, field).map(Value::Message));
+            Value::List(converted.collect::<Result<_, _>>()?)
+        }
+        _ if field.is_list() => Value::List(list(json, |json| single(&kind, json))?),
+        _ => single(&kind, json)?,
+    };
+    message.try_set_field(field, value).map_err(Invalid::new)
+}
+
+fn map(pair: &MessageDescriptor, json: &RawValue) -> Result<Value, Invalid> {
+    let (key_kind, value_kind) = (pair.map_entry_key_field().kind(), pair.map_entry_value_field().kind());
+    let convert = |name: &str, json| {
+        let key = single(&key_kind, &serde_json::value::to_raw_value(name).map_err(Invalid::new)?)?;
+        Ok((key.into_map_key().ok_or_else(|| Invalid::new("cannot be a key"))?, single(&value_kind, json)?))
+    };
+    let properties = object(json)?.into_iter();
+    let pairs = properties.map(|(name, json)| convert(&name, json).map_err(|error: Invalid| error.within(&name)));
+    Ok(Value::Map(pairs.collect::<Result<_, _>>()?))
+}
+
+fn single(kind: &Kind, json: &RawValue) -> Result<Value, Invalid> {
+    Ok(match kind {
+        Kind::Message(descriptor) => Value::Message(message(descriptor, json)?),
+        Kind::Enum(descriptor) => Value::EnumNumber(enum_number(descriptor, json)?),
+        Kind::String => Value::String(string(json)?),
+        Kind::Bytes => Value::Bytes(bytes(json)?),
+        Kind::Bool => Value::Bool(scalar(json, "true or false")?),
+        Kind::Uint32 | Kind::Fixed32 => Value::U32(scalar(json, "a whole number from 0 to 4294967295")?),
+        Kind::Uint64 | Kind::Fixed64 => Value::U64(scalar(json, "a whole number of 64 bits that is not negative")?),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(scalar(json, "a whole number of 32 bits")?),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(scalar(json, "a whole number of 64 bits")?),
+        Kind::Float => Value::F32(scalar(json, "a number")?),
+        Kind::Double => Value::F64(scalar(json, "a number")?),
+    })
+}
+
+/// It may be within quotes, as responses have numbers of 64 bits.
+fn scalar<T: FromStr>(json: &RawValue, expected: &str) -> Result<T, Invalid> {
+    json.get().trim_matches('"').parse().map_err(|_| Invalid::new(format!("must be {expected}")))
+}
+
+fn enum_number(descriptor: &EnumDescriptor, json: &RawValue) -> Result<i32, Invalid> {
+    let value = match string(json) {
+        Ok(name) => descriptor.get_value_by_name(&name),
+        Err(_) => json.get().parse().ok().and_then(|number| descriptor.get_value(number)),
+    };
+    value.map(|value| value.number()).ok_or_else(|| {
+        let names: Vec<String> = descriptor.values().map(|value| value.name().to_owned()).collect();
+        Invalid::new(format!("must be one of: {}", names.join(", ")))
+    })
+}
+
+fn dynamic(descriptor: &MessageDescriptor, message: &impl Message) -> Result<DynamicMessage, Invalid> {
+    let mut dynamic = DynamicMessage::new(descriptor.clone());
+    dynamic.transcode_from(message).map_err(Invalid::new)?;
+    Ok(dynamic)
+}
