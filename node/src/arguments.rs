@@ -90,6 +90,9 @@ pub(crate) struct Arguments {
     /// Address to listen on for clients
     #[arg(long, env = "MILLSTREAM_LISTEN", default_value = "127.0.0.1:7420", value_parser = parse::address)]
     listen: String,
+    /// Also serve the API over HTTP and JSON at the address for clients, with its TLS and its users
+    #[arg(long, env = "MILLSTREAM_HTTP_API")]
+    http_api: bool,
     /// Address to listen on for other nodes
     #[arg(long, env = "MILLSTREAM_PEER_LISTEN", default_value = "127.0.0.1:7421", value_parser = parse::address)]
     peer_listen: String,
@@ -112,8 +115,8 @@ pub(crate) struct Arguments {
     /// clients; none: no console
     #[arg(long, env = "MILLSTREAM_CONSOLE_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     console_listen: Listen,
-    /// Host names under which browsers reach the console, separated by commas. IP addresses, localhost and the advertised
-    /// hosts of this node need not be named
+    /// Host names under which clients reach the console, or the HTTP API of a node without passwords, separated by commas. IP
+    /// addresses, localhost and the advertised hosts of this node need not be named
     #[arg(
         long,
         env = "MILLSTREAM_CONSOLE_HOST",

@@ -278,12 +278,14 @@ impl Server {
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
         let client_connections = service.access.connections.clone();
-        let dismissal = millstream_node_api::dismissal(service);
+        let dismissal = millstream_node_api::dismissal(service.clone());
         let api =
             millstream_node_api::handler(admin, bug_report, clients_stopping.clone()).map_err(StartError::Services)?;
+        let http_api = millstream_node_api::http_handler(service, api.clone()).map_err(StartError::Services)?;
+        let services = grpc::Services { grpc: api, http: Some(http_api), dismissal, clients: client_connections };
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
-            grpc::serve_clients(client_builder(), api, dismissal, client_connections, clients, clients_stopping),
+            grpc::serve_clients(client_builder(), services, clients, clients_stopping),
             audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));

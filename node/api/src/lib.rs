@@ -9,6 +9,7 @@
 //! - [`users`]: the service for users. [`quotas`]: that for quotas. [`values`]: that for strings and hashes.
 //! - [`metered`] counts each call for its user. [`known_cluster`] refuses the clients of other clusters.
 //! - [`health`]: the health service, `grpc.health.v1`.
+//! - [`http`]: the same API over HTTP and JSON.
 
 mod advice;
 mod archive;
@@ -29,6 +30,7 @@ mod diagnostics;
 mod errors;
 mod groups;
 mod health;
+mod http;
 mod key_field;
 mod known_cluster;
 mod metered;
@@ -48,6 +50,7 @@ mod values;
 
 use std::sync::Arc;
 
+pub use self::http::handler as http_handler;
 pub use bug_report::BugReport;
 use call::Api;
 use millstream_node_admin::Admin;
@@ -66,15 +69,10 @@ use router::Router;
 use tokio::sync::watch;
 use tonic::codec::CompressionEncoding::Gzip;
 
-/// Bytes of a request beside its entry: 10,000 ids or 16,384 field headers fit easily.
-const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
-/// gRPC's own default for the size of a message.
-const REQUEST_BYTES_MIN: usize = 4 << 20;
-
 /// The services for clients, with health and reflection. Streaming calls of consumers end when `stopping` is set.
 pub fn handler(admin: Admin, bug_report: BugReport, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
     let service = admin.service.clone();
-    let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
+    let request_bytes_max = router::request_bytes_max(&service);
     let (health, reporter) = health::service();
     let services = public_services()?;
     health::follow(service.clone(), reporter, services.clone());

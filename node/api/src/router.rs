@@ -19,7 +19,7 @@ use futures::future::ready;
 use futures::{FutureExt, TryFutureExt};
 use http::{HeaderMap, HeaderName, Request, Response};
 use millstream_node_access::{Caller, Meter, Origin};
-use millstream_node_service::{Leadership, Unavailable};
+use millstream_node_service::{Leadership, Service, Unavailable};
 use millstream_node_transport::grpc::{self, Connection, Handler, ResponseFuture};
 use millstream_node_world::leave_runtime;
 use millstream_proto::internal::v1::raft_service_server;
@@ -45,6 +45,16 @@ const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const AHEAD: Duration = Duration::from_millis(2);
 /// A request with more bytes is decoded and checked off the runtime.
 const LARGE_REQUEST_BYTES: usize = 2 << 20;
+
+/// Bytes of a request beside its entry: 10,000 ids or 16,384 field headers fit easily.
+const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
+/// gRPC's own default for the size of a message.
+const REQUEST_BYTES_MIN: usize = 4 << 20;
+
+/// The size of the largest request.
+pub(super) fn request_bytes_max(service: &Service) -> usize {
+    REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES)
+}
 
 pub(super) struct Router {
     api: Arc<Api>,

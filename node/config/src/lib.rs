@@ -52,6 +52,8 @@ pub struct Config {
     pub peer_listen: String,
     /// `host:port` for health checks and metrics over HTTP. `None`: there is no server, and nothing is counted.
     pub http_listen: Option<String>,
+    /// The port for gRPC also serves the API over HTTP and JSON.
+    pub http_api: bool,
     pub console: ConsoleOptions,
     /// Traces of commands. `None`: there are none.
     pub traces: Option<TraceOptions>,
@@ -399,7 +401,7 @@ impl Config {
         all.into_iter().filter_map(|(flag, address)| Some((flag, address?.as_str()))).collect()
     }
 
-    /// The host names that the console accepts besides IP addresses: `localhost`, those of the node, and the configured ones.
+    /// The host names that the console and the HTTP API accept besides IP addresses: `localhost`, those of the node, and the configured ones.
     pub fn console_hosts(&self) -> Vec<String> {
         let own = [
             Some(&self.advertise),
@@ -428,6 +430,7 @@ impl Config {
             initial_members: BTreeMap::from([(1, "127.0.0.1:7421".into())]),
             engine: Engine::default(),
             http_listen: None,
+            http_api: false,
             console: ConsoleOptions::default(),
             traces: None,
             tcp_keepalive: Some(TCP_KEEPALIVE),

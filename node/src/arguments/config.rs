@@ -98,6 +98,7 @@ impl Arguments {
             initial_members,
             engine,
             http_listen: self.http_listen.0,
+            http_api: self.http_api,
             console: ConsoleOptions { listen: self.console_listen.0, hosts: self.console_host },
             traces: self.traces_to.map(|collector| TraceOptions { collector, every: self.trace_every }),
             tcp_keepalive: (0 < self.tcp_keepalive).then(|| Duration::from_secs(self.tcp_keepalive)),

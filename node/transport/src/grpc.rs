@@ -1,11 +1,11 @@
-//! Serves the HTTP/2 connections of a port for gRPC.
+//! Serves the connections of a port for gRPC. The port for clients also has HTTP/1.
 //!
 //! This uses hyper instead of `tonic::transport::Server`, whose router and layers cost each call several allocations, copies of
 //! the request and a timer.
 
 use std::any::Any;
 use std::convert::Infallible;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::task::Poll;
@@ -16,7 +16,8 @@ use futures::future::{BoxFuture, pending, poll_fn, ready};
 use futures::stream::FuturesUnordered;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use hyper::server::conn::http2::Builder;
+use hyper::server::conn::http1;
+use hyper::server::conn::http2::{self, Builder};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use millstream_node_access::{ClientConnection, Connections, Protocol};
@@ -29,9 +30,17 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 
+use super::first_bytes::Peeked;
+
 /// Calls of a connection that may be cancelled before the server has seen them, for example while it stalls. One more closes the
 /// connection. hyper's default is 20; a client may have this many calls in progress, and all of them may time out.
 const CANCELLED_MAX: usize = 16_384;
+
+/// How long a client may be silent at first, or take for the head of its next HTTP/1 request. Load balancers close an idle connection
+/// after a minute; if the node did so earlier, it could cut off a request.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(75);
+/// The URL and the headers of an HTTP/1 request. It also limits the buffers of a connection.
+const HEAD_BYTES_MAX: usize = 64 << 10;
 
 /// How long a connection that must close stays open after its last call, so that the client gets the response.
 const LINGER_TIME: Duration = Duration::from_millis(250);
@@ -78,6 +87,16 @@ where
     })
 }
 
+/// How a port treats its connections.
+pub struct Services {
+    pub grpc: Handler,
+    /// Answers HTTP/1, and the requests that are not meant as gRPC. Without it, the port has only HTTP/2.
+    pub http: Option<Handler>,
+    pub dismissal: Dismissal,
+    /// It lists the connections.
+    pub clients: Arc<Connections>,
+}
+
 /// Serves until `stop` is set and the calls in progress have ended. Aborting the task closes all connections.
 pub fn serve(
     builder: Builder<TokioExecutor>,
@@ -85,20 +104,21 @@ pub fn serve(
     incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    serve_clients(builder, handler, Arc::new(|| Box::pin(pending())), Arc::default(), incoming, stop)
+    let services =
+        Services { grpc: handler, http: None, dismissal: Arc::new(|| Box::pin(pending())), clients: Arc::default() };
+    serve_clients(builder, services, incoming, stop)
 }
 
-/// Serves like [`serve`], and lists the connections in `clients`. One that is dismissed gets GOAWAY, and ends after its calls in progress.
+/// Serves like [`serve`]. A connection that is dismissed gets GOAWAY, and ends after its calls in progress.
 pub fn serve_clients(
     mut builder: Builder<TokioExecutor>,
-    handler: Handler,
-    dismissal: Dismissal,
-    clients: Arc<Connections>,
+    services: Services,
     mut incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     // hyper's limit on the streams that a client makes the server reset, by invalid frames, stays in force (RUSTSEC-2024-0003).
     builder.timer(TokioTimer::new()).auto_date_header(false).max_pending_accept_reset_streams(CANCELLED_MAX);
+    let services = Arc::new(services);
     spawn(async move {
         let mut connections = JoinSet::new();
         loop {
@@ -108,8 +128,8 @@ pub fn serve_clients(
                 Some(_) = connections.join_next() => {}
                 accepted = incoming.next() => match accepted {
                     Some(Ok(io)) => {
-                        let end = stopped_or(stop.clone(), dismissal());
-                        connections.spawn(connection(builder.clone(), handler.clone(), clients.clone(), io, end));
+                        let end = stopped_or(stop.clone(), (services.dismissal)());
+                        connections.spawn(connection(builder.clone(), services.clone(), io, end));
                     }
                     Some(Err(error)) => tracing::debug!(%error, "a connection could not be accepted"),
                     None => break,
@@ -123,32 +143,68 @@ pub fn serve_clients(
 
 async fn connection(
     builder: Builder<TokioExecutor>,
-    handler: Handler,
-    clients: Arc<Connections>,
+    services: Arc<Services>,
     io: BoxedIo,
     end: impl Future<Output = ()>,
 ) {
-    let registered = clients.open(Protocol::Grpc, io.peer(), io.local());
+    let registered = services.clients.open(Protocol::Grpc, io.peer(), io.local());
     let client = &*registered.connection;
     let connection = Connection::new(registered.connection.clone());
-    let end = async {
+    let mut end = pin!(async {
         tokio::select! {
             biased;
             () = end => {}
             () = until(client, ClientConnection::must_close) => {}
         }
-    };
-    let service = service_fn(move |request: Request<_>| match refuse_other_protocol(&request) {
-        Some(refusal) => Box::pin(ready(Ok(refusal))),
-        None => handler(request.map(Body::new), &connection),
     });
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    let (io, is_http1) = if services.http.is_some() {
+        let peeked = tokio::select! {
+            biased;
+            () = &mut end => return,
+            peeked = tokio::time::timeout(IDLE_TIME_MAX, Peeked::read(io)) => peeked,
+        };
+        let Ok(Ok(peeked)) = peeked else { return };
+        let is_http1 = peeked.is_http1();
+        (BoxedIo::new(peeked), is_http1)
+    } else {
+        (io, false)
+    };
+    let service = service_fn(move |request: Request<_>| match &services.http {
+        Some(http) if is_http1 || !is_meant_as_grpc(&request) => http(request.map(Body::new), &connection),
+        _ => match refuse_other_protocol(&request) {
+            Some(refusal) => Box::pin(ready(Ok(refusal))),
+            None => (services.grpc)(request.map(Body::new), &connection),
+        },
+    });
+    let served = if is_http1 {
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIME_MAX).max_buf_size(HEAD_BYTES_MAX);
+        let serving = builder.serve_connection(TokioIo::new(io), service);
+        // Boxed, so that the connections of gRPC need no room for it.
+        Box::pin(serve_until(serving, http1::Connection::graceful_shutdown, client, end)).await
+    } else {
+        let serving = builder.serve_connection(TokioIo::new(io), service);
+        serve_until(serving, http2::Connection::graceful_shutdown, client, end).await
+    };
+    if let Err(error) = served {
+        tracing::debug!(%error, "a connection has failed");
+    }
+}
+
+/// Serves a connection. From `end` on, it accepts no further calls.
+async fn serve_until<S: Future<Output = hyper::Result<()>>>(
+    serving: S,
+    shut_down: fn(Pin<&mut S>),
+    client: &ClientConnection,
+    end: impl Future<Output = ()>,
+) -> hyper::Result<()> {
+    let mut serving = pin!(serving);
     // The set polls the future only when that is woken, and not for each call of the connection.
     let mut end = FuturesUnordered::from_iter([end]);
-    let served = tokio::select! {
+    tokio::select! {
         biased;
         _ = end.next() => {
-            serving.as_mut().graceful_shutdown();
+            shut_down(serving.as_mut());
             tokio::select! {
                 biased;
                 () = until(client, ClientConnection::is_killed) => Ok(()),
@@ -157,9 +213,6 @@ async fn connection(
             }
         }
         served = Yielding::new(&mut serving) => served,
-    };
-    if let Err(error) = served {
-        tracing::debug!(%error, "a gRPC connection failed");
     }
 }
 
@@ -198,6 +251,12 @@ fn refuse_other_protocol<B>(request: &Request<B>) -> Option<Response<Body>> {
         return Some(response);
     }
     None
+}
+
+fn is_meant_as_grpc<B>(request: &Request<B>) -> bool {
+    let start =
+        request.headers().get(CONTENT_TYPE).and_then(|content_type| content_type.as_bytes().first_chunk::<16>());
+    start.is_some_and(|start| start.eq_ignore_ascii_case(b"application/grpc"))
 }
 
 fn is_grpc(content_type: &HeaderValue) -> bool {

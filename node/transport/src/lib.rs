@@ -7,6 +7,7 @@
 mod accept;
 mod close_notify;
 mod evict;
+mod first_bytes;
 pub mod grpc;
 pub mod http1;
 mod limits;

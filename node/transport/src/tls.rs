@@ -551,6 +551,9 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
     })?;
     let resp = Arc::new(server.clone());
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
+    if matches!(role, Role::Clients(_)) {
+        server.alpn_protocols.push(b"http/1.1".to_vec());
+    }
 
     let trust =
         Trust { roots: roots.clone().unwrap_or_else(|| Arc::new(RootCertStore::empty())), provider: provider.clone() };

@@ -85,6 +85,7 @@ pub(super) fn prepare(disk: &Disk) -> io::Result<()> {
 pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[String], serves_resp: bool) -> Config {
     Config {
         http_listen: None,
+        http_api: false,
         console: Default::default(),
         traces: None,
         node_id,

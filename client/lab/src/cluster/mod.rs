@@ -153,6 +153,10 @@ impl Cluster {
             command
                 .args(["--node-id", &id, "--initial-members", &members.join(",")])
                 .process_group(self.group.id() as i32);
+            // A variable, because a node of an earlier version would refuse the flag.
+            if std::env::var_os("MILLSTREAM_HTTP_API").is_none() {
+                command.env("MILLSTREAM_HTTP_API", "true");
+            }
             if self.options.has_archive {
                 command.arg("--archive").arg(archive::location(self.data_dir()));
             }

@@ -121,6 +121,7 @@ fn first_steps(status: &Status, is_temporary: bool, has_proxies: bool) -> String
     let Status { endpoints, data_dir, nodes, .. } = status;
     let data_dir = quoted(&[data_dir.into()]);
     let port = nodes.first().map_or(0, |node| node.redis.port());
+    let first = endpoints.split(',').next().unwrap_or_default();
     // A program that was started by its path is probably not in PATH.
     let by_path = std::env::args_os().next().filter(|name| name.as_encoded_bytes().contains(&b'/'));
     let alias =
@@ -131,6 +132,7 @@ Talk to them in another terminal:{}
   export MILLSTREAM_ENDPOINTS={endpoints}
   millstream append greetings name=Zoë text=hello
   redis-cli -p {port} XRANGE greetings - +
+  curl -N '{first}/streams/greetings?after=0-0'
   millstream dev {} leader --data-dir {data_dir}
   millstream dev heal --data-dir {data_dir}
 Logs and process ids are in that directory. Ctrl-C stops the nodes{}.",

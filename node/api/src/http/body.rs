@@ -1,0 +1,68 @@
+//! Reads the body of a request, within limits of size and time.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::CONTENT_ENCODING;
+use http::{HeaderMap, StatusCode};
+use http_body::Body as _;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use millstream_node_service::Service;
+use millstream_node_world::leave_runtime;
+use tonic::Code;
+use tonic::body::Body;
+
+use super::failure::Failure;
+use crate::errors::{ApiError, Result};
+
+/// The largest request takes about half of this on a link of 1 Mbit/s.
+const BODY_TIME_MAX: Duration = Duration::from_secs(60);
+/// A larger message is converted off the runtime.
+const LARGE_BYTES: usize = 256 << 10;
+
+/// The node would store a compressed body, or take it for wrong JSON.
+pub(super) fn refuse_compression(headers: &HeaderMap) -> std::result::Result<(), Failure> {
+    if headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
+        let problem = "this node accepts no Content-Encoding; send the body without compression";
+        return Err(Failure::of_http(StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unimplemented, problem));
+    }
+    Ok(())
+}
+
+/// Refuses a body that announces more than `bytes_max` without reading it.
+pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes> {
+    let too_large = || ApiError::too_large("body", bytes_max as u64, "bytes");
+    if (bytes_max as u64) < body.size_hint().lower() {
+        return Err(too_large());
+    }
+    let bytes = match tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, bytes_max).collect()).await {
+        Ok(Ok(collected)) => collected.to_bytes(),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => return Err(too_large()),
+        Ok(Err(_)) => return Err(ApiError::invalid("body", "is incomplete")),
+        Err(_) => return Err(ApiError::invalid("body", format!("has not arrived within {BODY_TIME_MAX:?}"))),
+    };
+    if LARGE_BYTES < bytes.len() {
+        leave_runtime().await;
+    }
+    Ok(bytes)
+}
+
+/// Converts a response with this many bytes. A large one would keep the runtime from sending its heartbeats.
+pub(super) async fn convert<T: Send + 'static>(
+    service: &Service,
+    bytes: usize,
+    conversion: impl FnOnce() -> std::result::Result<T, millstream_node_json::Invalid> + Send + 'static,
+) -> std::result::Result<T, Failure> {
+    let converted = if LARGE_BYTES < bytes {
+        let task = Box::pin(async move {
+            leave_runtime().await;
+            conversion()
+        });
+        service.compute_pool.clone().run(task).await.map_err(|error| tonic::Status::internal(error.to_string()))?
+    } else {
+        conversion()
+    };
+    converted.map_err(|invalid| {
+        tonic::Status::internal(format!("the response has no JSON form: {}", invalid.problem)).into()
+    })
+}
