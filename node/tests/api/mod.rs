@@ -4,6 +4,7 @@ mod batch;
 mod consumer;
 mod exactly_once;
 mod forward;
+mod http;
 mod pending;
 mod reasons;
 mod requests;
