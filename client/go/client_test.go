@@ -258,6 +258,30 @@ func TestATailReportsTheTrimsAfterItsStart(t *testing.T) {
 	check(err)
 }
 
+func TestATailThatReadsAheadKeepsTheOrderAndEndsWithItsContext(t *testing.T) {
+	ctx, client, stream := connect(t)
+	batch := millstream.NewBatch()
+	for n := range 3500 {
+		batch.Append(stream, millstream.Map{"n": strconv.Itoa(n)})
+	}
+	must(client.Commit(ctx, batch))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	count := 0
+	for entry, err := range client.Tail(ctx, stream, millstream.Start, millstream.TailOptions{}) {
+		if count == 3000 && errors.Is(err, context.Canceled) {
+			return
+		}
+		if err != nil || entry.Get("n") != strconv.Itoa(count) {
+			t.Fatalf("entry %d is %v, %v", count, entry, err)
+		}
+		if count++; count == 3000 {
+			cancel()
+		}
+	}
+	t.Errorf("the tail has ended without an error after %d entries", count)
+}
+
 func TestTheReadmeShowsTheExamples(t *testing.T) {
 	examples := string(must(os.ReadFile("example_test.go")))
 	for _, part := range strings.Split(string(must(os.ReadFile("README.md"))), "```go\n")[1:] {

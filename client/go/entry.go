@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unsafe"
 
 	"millstream/pb"
 )
@@ -121,8 +122,10 @@ func toFields(payload Payload) ([]*pb.Field, error) {
 	return nil, invalid("fields", "at least one is needed")
 }
 
+// fromFields takes over the bytes of the fields instead of copying them, so nothing may change those afterwards.
 func fromFields(fields []*pb.Field) Fields {
-	return convertAll(fields, func(field *pb.Field) Field { return Field{string(field.Name), string(field.Value)} })
+	text := func(bytes []byte) string { return unsafe.String(unsafe.SliceData(bytes), len(bytes)) }
+	return convertAll(fields, func(field *pb.Field) Field { return Field{text(field.Name), text(field.Value)} })
 }
 
 func fromEntry(entry *pb.Entry) Entry {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -123,31 +124,43 @@ type TailOptions struct {
 //
 // It ends with a [TrimmedError] if it has missed entries because they were trimmed. With [Start], it begins with whatever exists.
 func (c *Client) Tail(ctx context.Context, stream string, after ID, options TailOptions) iter.Seq2[Entry, error] {
-	return paged(func() func() ([]Entry, bool, error) {
+	return func(yield func(Entry, error) bool) {
+		// The end of the iteration also ends a call that reads ahead.
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
 		position := &pb.ReadPosition{Stream: stream, Position: &pb.ReadPosition_After{After: toID(after)}}
 		if after == End {
 			position.Position = &pb.ReadPosition_NewEntries{NewEntries: true}
 		}
 		hasBegun := false
-		return func() ([]Entry, bool, error) {
+		read := func() (*pb.ReadResponse, error) {
 			request := &pb.ReadRequest{Streams: []*pb.ReadPosition{position}}
 			// The first call does not wait. It turns the end into an id, so that a retry skips no entry.
 			if hasBegun {
 				request.Wait = durationpb.New(callWaitMax)
 			}
-			response, err := invoke[pb.ReadResponse](ctx, c, request)
+			return invoke[pb.ReadResponse](ctx, c, request)
+		}
+		for next := read; ; {
+			response, err := next()
+			next = read
 			if hasBegun && errors.Is(err, ErrUnavailable) && details(err).cause == nil {
 				c.logger.Warn("millstream: reading again", "stream", stream, "error", err)
 				sleep(ctx, time.Second/5)
-				return nil, true, nil
+				continue
 			}
-			if err != nil || len(response.Streams) == 0 {
-				return nil, false, err
+			if err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			if len(response.Streams) == 0 {
+				return
 			}
 			page := response.Streams[0]
 			if page.TrimmedId != nil && !options.SkipTrims {
 				if hasBegun || after != Start {
-					return nil, false, &TrimmedError{fromID(page.TrimmedId)}
+					yield(Entry{}, &TrimmedError{fromID(page.TrimmedId)})
+					return
 				}
 				if len(page.Entries) == 0 {
 					// Otherwise the next call would report the trims from before the start.
@@ -155,9 +168,22 @@ func (c *Client) Tail(ctx context.Context, stream string, after ID, options Tail
 				}
 			}
 			hasBegun, position.Position = true, &pb.ReadPosition_After{After: page.NextAfter}
-			return convertAll(page.Entries, fromEntry), true, nil
+			if page.More {
+				// The next page arrives while the caller works on this one.
+				next = sync.OnceValues(read)
+				go next()
+			}
+			for _, entry := range page.Entries {
+				if !yield(fromEntry(entry), nil) {
+					return
+				}
+			}
+			if ctx.Err() != nil {
+				// This call fails at once, whereas a page that has arrived would hide the end of the context.
+				next = read
+			}
 		}
-	})
+	}
 }
 
 // GetString returns a string, and whether its key exists. A [Batch] sets it.
