@@ -11,6 +11,9 @@ import (
 	"millstream/pb"
 )
 
+// The longest pause between two calls while results wait.
+const gatherTimeMax = time.Millisecond
+
 // results stores the batches of a worker's handlers. One call is in progress at a time, and the batches that arrive meanwhile share
 // the next one, and so one entry of the log.
 type results struct {
@@ -25,10 +28,16 @@ type results struct {
 	queue []*queuedResult
 	// A goroutine sends the queue until it is empty.
 	isSending bool
+	// Unless it is nil, it is closed when the queue has the expected length.
+	gathered chan struct{}
+	expected int
+	// The last call had no room for all results, so the next one need not wait.
+	isFull bool
 }
 
 type queuedResult struct {
 	operations []*pb.BatchOperation
+	ack        *pb.SettleRequest
 	bytes      int
 	outcome    chan error
 }
@@ -38,16 +47,20 @@ var errSendAlone = errors.New("the result needs its own call")
 
 // store applies a request like call. Its last operation acknowledges the job.
 func (r *results) store(request *pb.BatchRequest) error {
-	result := &queuedResult{request.Operations, proto.Size(request), make(chan error, 1)}
-	ofHandler := request.Operations[:len(request.Operations)-1]
+	last := len(request.Operations) - 1
+	result := &queuedResult{request.Operations[:last], request.Operations[last].GetSettle(), proto.Size(request), make(chan error, 1)}
 	// Large results would only take turns.
-	if len(request.Guards) > 0 || slices.ContainsFunc(ofHandler, needsOwnCall) || result.bytes > r.bytesMax/2 {
+	if len(request.Guards) > 0 || slices.ContainsFunc(result.operations, needsOwnCall) || result.bytes > r.bytesMax/2 {
 		return r.call(request)
 	}
 	r.mu.Lock()
 	if r.queue = append(r.queue, result); !r.isSending {
 		r.isSending = true
 		go r.sendAll()
+	}
+	if r.gathered != nil && len(r.queue) >= r.expected {
+		close(r.gathered)
+		r.gathered = nil
 	}
 	r.mu.Unlock()
 	defer time.AfterFunc(r.waitMax, func() { r.withdraw(result) }).Stop()
@@ -82,28 +95,58 @@ func needsOwnCall(operation *pb.BatchOperation) bool {
 
 func (r *results) sendAll() {
 	for shared, request := r.nextCall(); len(shared) > 0; shared, request = r.nextCall() {
+		startedAt := time.Now()
 		err := r.call(request)
 		if len(shared) > 1 && (errors.Is(err, ErrRefused) || errors.Is(err, ErrStreamFull)) {
 			err = errSendAlone
 		}
+		gathered := r.expect(len(shared))
 		for _, result := range shared {
 			result.outcome <- err
 		}
+		// Fast handlers return their next results at once. Without this wait, they would form two groups that take turns.
+		select {
+		case <-gathered:
+		case <-time.After(min(time.Since(startedAt)/2, gatherTimeMax)):
+		}
 	}
+}
+
+// expect returns a channel that is closed when this many further results have arrived.
+func (r *results) expect(count int) <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	gathered := make(chan struct{})
+	if r.isFull {
+		close(gathered)
+	} else {
+		r.gathered, r.expected = gathered, len(r.queue)+count
+	}
+	return gathered
 }
 
 func (r *results) nextCall() ([]*queuedResult, *pb.BatchRequest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	request, bytes, count := &pb.BatchRequest{}, 0, 0
+	request, bytes, operations, count := &pb.BatchRequest{}, 0, 0, 0
+	var settlements []*pb.Settlement
 	for _, result := range r.queue {
-		if bytes += result.bytes; count > 0 && (bytes > r.bytesMax || len(request.Operations)+len(result.operations) > batchEntriesMax) {
+		bytes, operations = bytes+result.bytes, operations+len(result.operations)+1
+		if count > 0 && (bytes > r.bytesMax || operations > batchEntriesMax) {
 			break
 		}
 		request.Operations = append(request.Operations, result.operations...)
+		settlements = append(settlements, result.ack.Settlements...)
 		count++
 	}
+	if count > 0 {
+		// One operation for all jobs costs the nodes less than one for each.
+		first := r.queue[0].ack
+		acks := &pb.SettleRequest{Stream: first.Stream, Group: first.Group, Consumer: first.Consumer, Settlements: settlements}
+		request.Operations = append(request.Operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Settle{Settle: acks}})
+	}
 	shared := slices.Clone(r.queue[:count])
-	r.queue, r.isSending = slices.Delete(r.queue, 0, count), count > 0
+	r.isSending, r.isFull = count > 0, count < len(r.queue)
+	r.queue = slices.Delete(r.queue, 0, count)
 	return shared, request
 }

@@ -63,7 +63,7 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 			outcomes := make([]error, len(c.batches))
 			for i, batch := range c.batches {
 				request := batch.request()
-				request.Operations = append(request.Operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Settle{}})
+				request.Operations = append(request.Operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Settle{Settle: &pb.SettleRequest{}}})
 				go func() { outcomes[i] = r.store(request) }()
 				synctest.Wait()
 			}
@@ -71,6 +71,7 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 				time.Sleep(2 * time.Second)
 			}
 			close(answer)
+			time.Sleep(10 * gatherTimeMax)
 			synctest.Wait()
 			failed := ""
 			for i, err := range outcomes {
@@ -85,4 +86,31 @@ func TestResultsThatWaitShareACallAndKeepTheirOutcomes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFastHandlersAllShareACallAndOneAcknowledgement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var acks []int
+		r := &results{bytesMax: 1000, waitMax: time.Second, call: func(request *pb.BatchRequest) error {
+			acks = append(acks, len(request.Operations[len(request.Operations)-1].GetSettle().Settlements))
+			time.Sleep(time.Millisecond)
+			return nil
+		}}
+		var handlers sync.WaitGroup
+		for range 5 {
+			handlers.Go(func() {
+				for range 3 {
+					ack := &pb.BatchOperation_Settle{Settle: &pb.SettleRequest{Settlements: []*pb.Settlement{{}}}}
+					_ = r.store(&pb.BatchRequest{Operations: []*pb.BatchOperation{{Operation: ack}}})
+					time.Sleep(time.Microsecond)
+				}
+			})
+			synctest.Wait()
+		}
+		handlers.Wait()
+		time.Sleep(gatherTimeMax)
+		if synctest.Wait(); !slices.Equal(acks, []int{1, 5, 5, 4}) {
+			t.Errorf("the calls acknowledge %v jobs", acks)
+		}
+	})
 }
