@@ -26,6 +26,10 @@ const SLOW_LINK_BYTES_PER_MS = 100;
 const PAGES = new Set(['Range', 'History', 'Read', 'ListScheduled', 'GetString', 'GetHashFields']);
 const PAGE_BYTES_MAX = 5 << 20;
 
+/** A request can have a function under this key, which gets its encoding and returns that with further fields. */
+export const COMPLETE = Symbol('complete');
+type Completed = { [COMPLETE]?: (encoded: Uint8Array) => Uint8Array };
+
 type Request<M extends DescMethodUnary> = MessageInitShape<M['input']>;
 type Response<M extends DescMethodUnary> = MessageShape<M['output']>;
 
@@ -144,7 +148,8 @@ export class Calls {
     method: M, request: Request<M>, deadline: number, signal?: AbortSignal, hasKey = false,
   ): Promise<Response<M>> {
     const { transport } = this;
-    const body = toBinary(method.input, create<M['input']>(method.input, request));
+    const encoded = toBinary(method.input, create<M['input']>(method.input, request));
+    const body = (request as Completed)[COMPLETE]?.(encoded) ?? encoded;
     const writes = 'request' in method.input.field;
     const overtime = this.#overtime(method, body.length);
     let maybeApplied = false;

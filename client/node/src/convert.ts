@@ -28,7 +28,7 @@ export function toIds(field: string, ids: readonly EntryId[]): pb.EntryId[] {
   return check.list(field, ids).map((id) => toId(field, id));
 }
 
-export function fromId(id: pb.EntryId | undefined): EntryId {
+export function fromId(id: Pick<pb.EntryId, 'ms' | 'seq'> | undefined): EntryId {
   return id ? `${id.ms}-${id.seq}` : '0-0';
 }
 
@@ -40,12 +40,18 @@ export function toBound(field: string, id: EntryId | undefined): pb.IdBound | un
   return id === undefined ? undefined : bound('inclusive', toId(field, id));
 }
 
-export function toBytes(field: string, value: Value): Buffer {
-  if (typeof value === 'string') return Buffer.from(check.text(field, value));
+/** Checks a value, and returns one that cannot change any more. */
+function toFixed(field: string, value: Value): string | Buffer {
+  if (typeof value === 'string') return check.text(field, value);
   // A copy, because the caller may reuse the buffer before the request is encoded.
   if (isUint8Array(value)) return Buffer.from(value);
-  if (typeof value === 'bigint' || Number.isFinite(value)) return Buffer.from(String(value));
+  if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
   throw invalid(field, 'must be a string, a finite number, a bigint or a Uint8Array; jsonFields() stores other values');
+}
+
+export function toBytes(field: string, value: Value): Buffer {
+  const fixed = toFixed(field, value);
+  return typeof fixed === 'string' ? Buffer.from(fixed) : fixed;
 }
 
 /** Returns a view of the bytes, not a copy. */
@@ -58,12 +64,20 @@ export function fromBytes(bytes: Uint8Array): string {
 }
 
 export function toFields(fields: Fields): pb.Field[] {
+  return convertFields(fields, toBytes).map((field) => create(pb.FieldSchema, field));
+}
+
+/** Like `toFields`, but texts are not encoded yet. */
+export function toFixedFields(fields: Fields): { name: string | Buffer; value: string | Buffer }[] {
+  return convertFields(fields, toFixed);
+}
+
+function convertFields<T>(fields: Fields, convert: (field: string, value: Value) => T): { name: T; value: T }[] {
   if (typeof fields !== 'object' || fields === null) throw invalid('fields', 'must be an object, or pairs of name and value');
-  const converted: pb.Field[] = [];
+  const converted = [];
   for (const pair of Symbol.iterator in fields ? fields : Object.entries(fields)) {
     if (!Array.isArray(pair) || pair.length !== 2) throw invalid('fields', 'each element must be a pair of name and value');
-    const name = toBytes('fields', pair[0]);
-    converted.push(create(pb.FieldSchema, { name, value: toBytes(`fields.${String(pair[0])}`, pair[1]) }));
+    converted.push({ name: convert('fields', pair[0]), value: convert(`fields.${String(pair[0])}`, pair[1]) });
   }
   if (converted.length === 0) throw invalid('fields', 'at least one is needed');
   return converted;

@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
-import type { Operation } from './batch.js';
-import { Calls } from './calls.js';
+import { Append, withEncoder } from './appends.js';
+import { Calls, COMPLETE } from './calls.js';
 import * as check from './check.js';
-import { fromId, optional, toFields, toIdempotency } from './convert.js';
+import { fromId, optional, toFields, toFixedFields, toIdempotency } from './convert.js';
 import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueFullError, refusal, type Reason } from './errors.js';
 import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
@@ -10,10 +10,8 @@ import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from './request-size.js';
 import { abortable, throwIfAborted, within } from './signals.js';
 import type { Tracing } from './tracing.js';
+import { untilSent } from './transport.js';
 import type { CallOptions, EntryId, Fields, IdempotencyKey } from './types.js';
-
-/** The tags and lengths of an encoded field, and those of an encoded operation. */
-const OVERHEAD_BYTES = 12;
 
 export interface ProducerOptions {
   /** The maximum number of entries without a result. Default: 100,000. */
@@ -31,12 +29,8 @@ export interface Producers {
   areClosed: boolean;
 }
 
-interface Prepared {
-  operation: Operation;
-  bytes: number;
-}
-
-interface Queued extends Prepared {
+interface Queued {
+  append: Append;
   resolve(id: EntryId): void;
   reject(error: unknown): void;
 }
@@ -52,8 +46,7 @@ export class Producer {
   readonly #producers: Producers;
   readonly #tracing?: Tracing;
   readonly #stream: string;
-  /** The size of an operation without its fields. */
-  readonly #operationBytes: number;
+  readonly #encodedStream: Buffer;
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   /** The entries without a result, beginning with those of the batch in progress. */
@@ -78,7 +71,7 @@ export class Producer {
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
     this.#stream = check.text('stream', stream);
-    this.#operationBytes = Buffer.byteLength(stream) + OVERHEAD_BYTES;
+    this.#encodedStream = Buffer.from(stream);
     this.#maxEntries = check.integer('maxEntries', maxEntries, 1);
     this.#maxBytes = check.integer('maxBytes', maxBytes, 1);
     // In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an abandoned
@@ -133,7 +126,11 @@ export class Producer {
     try {
       for await (const fields of entries) {
         const entry = this.#prepare(fields);
-        while (errors.length === 0 && (!this.#hasRoom(entry) || queued - stored >= 2 * BATCH_OPERATIONS_MAX)) await this.#sending;
+        while (errors.length === 0 && (!this.#hasRoom(entry) || queued - stored >= 2 * BATCH_OPERATIONS_MAX)) {
+          await this.#sending;
+          // Further entries are read while the nodes work on the next batch.
+          await untilSent();
+        }
         throwIfAborted(signal);
         if (errors.length > 0) break;
         last = this.#enqueue(entry).then(() => stored++, (error) => errors.push(error));
@@ -146,25 +143,23 @@ export class Producer {
     return stored;
   }
 
-  #prepare(fields: Fields, key?: IdempotencyKey): Prepared {
-    const append = { stream: this.#stream, fields: toFields(fields), idempotency: optional(key, toIdempotency) };
-    this.#tracing?.create(append);
-    // The size also counts against `maxBytes`, so the generous estimate for results would fill the queue too early.
-    const others = this.#operationBytes + (key ? Buffer.byteLength(key.producer + key.key) + OVERHEAD_BYTES : 0);
-    const bytes = append.fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, others);
-    return { operation: { operation: { case: 'append', value: append } }, bytes };
+  #prepare(fields: Fields, key?: IdempotencyKey): Append {
+    if (!this.#tracing) return new Append(this.#encodedStream, toFixedFields(fields), optional(key, toIdempotency));
+    const traced = { stream: this.#stream, fields: toFields(fields), idempotency: optional(key, toIdempotency) };
+    this.#tracing.create(traced);
+    return new Append(this.#encodedStream, traced.fields, traced.idempotency);
   }
 
-  #hasRoom({ bytes }: Prepared): boolean {
+  #hasRoom({ bytes }: Append): boolean {
     return this.#queue.length === 0 || (this.#queue.length < this.#maxEntries && this.#bytes + bytes <= this.#maxBytes);
   }
 
-  #enqueue({ operation, bytes }: Prepared): Promise<EntryId> {
+  #enqueue(append: Append): Promise<EntryId> {
     if (this.#producers.areClosed) throw new ClosedError('the client is closed');
     if (this.#closed) throw new ClosedError('the producer is closed');
     return new Promise((resolve, reject) => {
-      this.#queue.push({ operation, bytes, resolve, reject });
-      this.#bytes += bytes;
+      this.#queue.push({ append, resolve, reject });
+      this.#bytes += append.bytes;
       this.#producers.busy.add(this);
       this.#sending ??= this.#sendNextBatch();
     });
@@ -173,16 +168,16 @@ export class Producer {
   async #sendNextBatch(): Promise<void> {
     // The other entries of this turn of the event loop join the batch.
     await setImmediate();
-    const batch: Queued[] = [];
+    const batch: Append[] = [];
     let bytes = 0;
-    for (const entry of this.#queue) {
-      if (batch.length === this.#batchEntries || (batch.length > 0 && bytes + entry.bytes > BATCH_BYTES_MAX)) break;
-      batch.push(entry);
-      bytes += entry.bytes;
+    for (const { append } of this.#queue) {
+      if (batch.length === this.#batchEntries || (batch.length > 0 && bytes + append.bytes > BATCH_BYTES_MAX)) break;
+      batch.push(append);
+      bytes += append.bytes;
     }
-    const outcomes = await this.#send(batch.map((entry) => entry.operation));
+    const outcomes = await this.#send(batch);
     for (const [index, entry] of this.#queue.splice(0, outcomes.length).entries()) {
-      this.#bytes -= entry.bytes;
+      this.#bytes -= entry.append.bytes;
       const outcome = outcomes[index];
       if (typeof outcome === 'string') entry.resolve(outcome);
       else entry.reject(outcome);
@@ -198,9 +193,12 @@ export class Producer {
   }
 
   /** Returns one outcome for each operation before the first one for which the stream has no room. */
-  async #send(operations: Operation[]): Promise<(EntryId | Error)[]> {
+  async #send(operations: Append[]): Promise<(EntryId | Error)[]> {
     try {
-      const { results } = await this.#calls.write(BatchService.method.batch, { operations, mode: BatchMode.CONTINUE_ON_ERROR }, {});
+      const { results } = await withEncoder(operations, (add) => {
+        const request = { mode: BatchMode.CONTINUE_ON_ERROR, [COMPLETE]: add };
+        return this.#calls.write(BatchService.method.batch, request, {});
+      });
       // Nothing in the batch makes room, so no entry after such a refusal was appended.
       const full = results.findIndex(({ result }) => result.case === 'error' && result.value.reason === ErrorReason.STREAM_FULL);
       return (full < 0 ? operations : operations.slice(0, full)).map((_, index) => {

@@ -1,5 +1,6 @@
 // The choice of a node, and single attempts of calls.
 
+import { setImmediate } from 'node:timers/promises';
 import type { DescMethod } from '@bufbuild/protobuf';
 import { Metadata, status, type ClientDuplexStream, type StatusObject } from '@grpc/grpc-js';
 import { Connection } from './connection.js';
@@ -163,6 +164,12 @@ export class Transport {
   #isAvoided(node: Connection): boolean {
     return performance.now() < (this.#avoidedUntil.get(node) ?? 0);
   }
+}
+
+/** Lets a call that begins in this turn of the event loop leave the process, which work in promises alone would prevent. */
+export async function untilSent(): Promise<void> {
+  await setImmediate();
+  await setImmediate();
 }
 
 /** grpc-js records the stack at each call, for errors that this library replaces. That takes a twentieth of the time of a job. */

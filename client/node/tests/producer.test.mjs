@@ -39,6 +39,20 @@ scenario('large entries are split into batches, and their buffer can be reused',
   assert.deepEqual((await all(client.range(stream))).map((entry) => entry.buffer('data')[0]), upTo(12));
 });
 
+scenario('a producer stores values of any length unchanged, and keeps their keys apart', async ({ client, stream }) => {
+  const producer = client.producer(stream);
+  // Around these sizes, the length of a value or of a message around it takes another byte.
+  const lengths = [0, 60, 16_320].flatMap((first) => upTo(70).map((n) => first + n)).concat((1 << 20) - 50);
+  const entries = lengths.map((length) => [['Zoë 🌊', 'x'.repeat(length)], ['', Buffer.of(0, 255)], ['n', 2.5]]);
+  const ids = await Promise.all(entries.map((fields) => producer.append(fields)));
+  const expected = entries.map((fields) => fields.map((pair) => pair.map((part) => Buffer.from(part === 2.5 ? '2.5' : part))));
+  assert.deepEqual((await all(client.range(stream))).map(({ raw }) => raw), expected);
+  const keys = [['a', 'ü'], ['a', 'b'], ['ü', 'a'], ['a', 'ü']].map(([producer, key]) => ({ idempotency: { producer, key } }));
+  const keyed = await Promise.all(keys.map((options) => producer.append({ n: 0 }, options)));
+  assert.deepEqual([new Set([...ids, ...keyed]).size, keyed[3]], [ids.length + 3, keyed[0]]);
+  assert.equal(await client.append(stream, { n: 0 }, keys[2]), keyed[2]);
+});
+
 scenario('a batch has almost 1 MiB', async ({ t, client, stream }) => {
   const { mock } = t.mock.method(Transport.prototype, 'unary');
   const manyFields = upTo(100).map((n) => [`${n}`, 'x'.repeat(200)]);
