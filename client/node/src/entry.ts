@@ -1,6 +1,8 @@
+import { fromBinary } from '@bufbuild/protobuf';
 import { asBuffer, fromBytes, fromId, toBytes } from './convert.js';
+import { readEntry } from './entry-reader.js';
 import { DecodeError } from './errors.js';
-import type * as pb from './gen/millstream/v1/common_pb.js';
+import * as pb from './gen/millstream/v1/common_pb.js';
 import { decode, ORIGIN } from './json.js';
 import type { EntryId } from './types.js';
 
@@ -9,19 +11,31 @@ export class Entry {
   readonly id: EntryId;
   /** The fields as UTF-8 text. A repeated name has its first value, as in the filter of a policy. */
   readonly fields: Readonly<Record<string, string>>;
-  readonly #raw: readonly pb.Field[];
+  /** The fields, or the whole encoded entry until they are needed. */
+  #source: readonly pb.Field[] | Buffer;
 
   /** @internal */
-  constructor(id: pb.EntryId | undefined, raw: readonly pb.Field[]) {
-    const texts = new Map<string, string>();
-    for (const field of raw) {
-      const name = fromBytes(field.name);
-      if (!texts.has(name)) texts.set(name, fromBytes(field.value));
+  constructor(entry: Buffer | { id?: pb.EntryId; fields: readonly pb.Field[] }) {
+    let texts: Record<string, string> = {};
+    const add = (name: string, value: string): void => {
+      if (!(name in texts)) texts[name] = value;
+      // An assignment would fail for an inherited name, such as `__proto__`.
+      else if (!Object.hasOwn(texts, name)) texts = { ...texts, [name]: value };
+    };
+    if (Buffer.isBuffer(entry)) {
+      this.id = readEntry(entry, add);
+      this.#source = entry;
+    } else {
+      for (const { name, value } of entry.fields) add(fromBytes(name), fromBytes(value));
+      this.id = fromId(entry.id);
+      this.#source = entry.fields;
     }
-    this.id = fromId(id);
-    // Unlike an assignment, this treats the name `__proto__` like any other.
-    this.fields = Object.fromEntries(texts);
-    this.#raw = raw;
+    this.fields = texts;
+  }
+
+  get #raw(): readonly pb.Field[] {
+    if (Buffer.isBuffer(this.#source)) this.#source = fromBinary(pb.EntrySchema, this.#source).fields;
+    return this.#source;
   }
 
   /** All fields in their order, as bytes. `append` accepts them. */
@@ -65,7 +79,7 @@ export class DeadLetter extends Entry {
 
   /** @internal */
   constructor({ id, fields }: pb.Entry) {
-    super(id, fields.slice(0, -ORIGIN.length));
+    super({ id, fields: fields.slice(0, -ORIGIN.length) });
     const origin = (index: number): string => fromBytes(fields.at(index - ORIGIN.length)!.value);
     this.stream = origin(0);
     this.originalId = origin(1);

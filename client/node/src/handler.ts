@@ -51,7 +51,7 @@ export class Delivery extends Entry {
 
   /** @internal */
   constructor({ entry, deliveryCount }: LeasedEntry) {
-    super(entry?.id, entry?.fields ?? []);
+    super(entry ?? { fields: [] });
     this.deliveryCount = Number(deliveryCount);
   }
 

@@ -1,27 +1,33 @@
 // The calls that take several requests. `Client` documents them.
 
+import { fromBinary } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
-import { bound, fromBytes, fromId, optional, toBound, toBytes, toGroup, toId, toKey, toNames, toStream } from './convert.js';
+import { asBuffer, bound, fromBytes, fromId, optional, toBound, toBytes, toGroup, toId, toKey, toNames, toStream } from './convert.js';
 import { DeadLetter, Entry, isDeadLetter } from './entry.js';
 import { invalid, TrimmedError, UnavailableError } from './errors.js';
-import type * as common from './gen/millstream/v1/common_pb.js';
+import * as common from './gen/millstream/v1/common_pb.js';
 import { ConsumerGroupService } from './gen/millstream/v1/consumer_group_service_pb.js';
 import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService, type ReadPosition } from './gen/millstream/v1/stream_service_pb.js';
 import { ValueService } from './gen/millstream/v1/value_service_pb.js';
+import { TailResponseSchema, type TailPage } from './gen/tail_pb.js';
 import { fromSchedule } from './schedules.js';
 import { fromPatternDefaults } from './settings.js';
-import { throwIfAborted } from './signals.js';
+import { onAbort, throwIfAborted } from './signals.js';
+import { untilSent } from './transport.js';
 import type {
   CallOptions, ConsumerInfo, EntryId, GroupInfo, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, RangeOptions, TailOptions,
   Value,
 } from './types.js';
 
+type Position = ReadPosition['position'];
+
 const PAGE_ITEMS_MAX = 1000;
 const TAIL_WAIT_MS = 10_000;
+const READ_FOR_TAIL = { ...StreamService.method.read, output: TailResponseSchema };
 
 /** Yields the items of pages. `fetch` returns a page and, unless that is the last one, the cursor of the next. */
 async function* paged<Item, Cursor>(
@@ -54,7 +60,7 @@ export function deadLetters(calls: Calls, stream: string, options: RangeOptions)
 }
 
 function toEntries(page: common.Entry[]): Entry[] {
-  return page.map(({ id, fields }) => new Entry(id, fields));
+  return page.map((entry) => new Entry(entry));
 }
 
 /** With a `key`, only the entries with that value in the key field. */
@@ -79,35 +85,59 @@ export function tail(calls: Calls, stream: string, options: TailOptions): AsyncG
   const { after, reportTrims = true, signal } = check.options(options, 'after', 'reportTrims');
   check.boolean('reportTrims', reportTrims);
   check.text('stream', stream);
-  const first: ReadPosition['position'] =
+  const first: Position =
     after === undefined ? { case: 'newEntries', value: true } : { case: 'after', value: toId('after', after) };
   const isFromStart = first.case === 'after' && fromId(first.value) === '0-0';
   // A tail from the start has not missed what was trimmed before it began.
   let trimmedBefore: EntryId | undefined;
-  return paged<Entry, ReadPosition['position']>(options, first, async (position, count) => {
-    // The first request does not wait. It turns "the end" into an id, so that a retry skips no entries.
-    const waitMs = position === first ? 0 : TAIL_WAIT_MS;
-    const request = { streams: [{ stream, position }], count, wait: waitMs ? durationFromMs(waitMs) : undefined };
+
+  /** Returns no page during an outage. */
+  async function read(position: Position, waitMs: number, signal: AbortSignal): Promise<TailPage | undefined> {
+    const request = { streams: [{ stream, position }], count: PAGE_ITEMS_MAX, wait: waitMs ? durationFromMs(waitMs) : undefined };
     try {
-      const page = (await calls.read(StreamService.method.read, request, { signal }, waitMs)).streams[0]!;
-      const trimmedId = optional(page.trimmedId, fromId);
+      const page = (await calls.read(READ_FOR_TAIL, request, { signal }, waitMs)).streams[0]!;
+      const trimmedId = optional(page.trimmedId, (id) => fromId(fromBinary(common.EntryIdSchema, id)));
       if (position === first && isFromStart) trimmedBefore = trimmedId;
       if (reportTrims && trimmedId && trimmedId !== trimmedBefore) throw new TrimmedError(trimmedId);
-      return [toEntries(page.entries), { case: 'after', value: page.nextAfter! }];
+      return page;
     } catch (error) {
       if (position === first || !(error instanceof UnavailableError)) throw error;
       // Unlike an outage, this does not end by itself.
       if (error.metadata.other_cluster) console.error('millstream: stream %s: the tail keeps trying: %s', stream, error.message);
-      return [[], position];
+      return undefined;
     }
-  });
+  }
+
+  return (async function* () {
+    // The end of the iteration also ends a call that reads ahead.
+    const ended = new AbortController();
+    const unsubscribe = onAbort(signal, () => ended.abort(signal?.reason));
+    try {
+      // The first request does not wait. It turns "the end" into an id, so that a retry skips no entries.
+      for (let position: Position = first, next = read(first, 0, ended.signal); ;) {
+        const page = await next;
+        if (page) position = { case: 'after', value: fromBinary(common.EntryIdSchema, page.nextAfter) };
+        // The nodes prepare the next page while the caller works on this one. An error must wait for its turn.
+        const ahead = page?.more ? read(position, 0, ended.signal) : undefined;
+        if (ahead) await Promise.race([ahead.catch(() => {}), untilSent()]);
+        for (const entry of page?.entries ?? []) {
+          throwIfAborted(signal);
+          yield new Entry(asBuffer(entry));
+        }
+        next = ahead ?? read(position, TAIL_WAIT_MS, ended.signal);
+      }
+    } finally {
+      unsubscribe();
+      ended.abort();
+    }
+  })();
 }
 
 export function scheduled(calls: Calls, stream: string, options: ListOptions): AsyncGenerator<Entry, void> {
   const { signal } = check.options(options, 'start', 'count');
   return paged(options, toBound('start', options.start), async (start, count) => {
     const page = await calls.read(DeliveryService.method.listScheduled, { ...toStream(stream), start, count }, { signal });
-    return [page.entries.map(({ ticket, fields }) => new Entry(ticket, fields)), bound('inclusive', page.nextStart)];
+    return [page.entries.map(({ ticket, fields }) => new Entry({ id: ticket, fields })), bound('inclusive', page.nextStart)];
   });
 }
 

@@ -33,7 +33,7 @@ function fromRecurrence({ times, timeZone, noOverlapGroup }: pb.Recurrence): Rec
 export function fromSchedule(schedule: pb.NamedSchedule): NamedSchedule {
   return {
     name: schedule.name,
-    fields: new Entry(undefined, schedule.fields).fields,
+    fields: new Entry({ fields: schedule.fields }).fields,
     recurrence: optional(schedule.recurrence, fromRecurrence),
     nextTimes: schedule.nextUnixMs.map((ms) => new Date(Number(ms))),
     paused: schedule.paused,

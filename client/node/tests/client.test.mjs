@@ -67,6 +67,28 @@ scenario('a tail reports the entries that it has missed, unless it skips them', 
   await assert.rejects(fromStart.next(), { name: 'TrimmedError', trimmedId });
 });
 
+scenario('a tail has the same entries as a range', async ({ client, stream }) => {
+  await client.append(stream, [['a', 'Zoë 🌊'], ['a', 2], ['__proto__', 'x'.repeat(300)], ['', Buffer.of(0, 255)], ['empty', '']]);
+  await cli('append', stream, '--id', '18446744073709551615-18446744073709551614', 'n=0');
+  const tail = client.tail(stream, { after: '0-0' });
+  const contentOf = (entry) => [entry.id, Object.entries(entry.fields), entry.raw, entry.buffer('')];
+  const entries = await all(client.range(stream));
+  assert.equal(entries.length, 2);
+  for (const entry of entries) assert.deepEqual(contentOf((await tail.next()).value), contentOf(entry));
+});
+
+scenario('a tail that reads ahead keeps the order, and reports an error after the earlier entries', async ({ connect, stream, fill }) => {
+  await fill(2500);
+  const [closing, numbers] = [connect(), []];
+  const tail = async () => {
+    for await (const { fields } of closing.tail(stream, { after: '0-0' })) {
+      if (numbers.push(Number(fields.n)) === 2001) await closing.close();
+    }
+  };
+  await assert.rejects(tail(), ClosedError);
+  assert.deepEqual(numbers, upTo(2500));
+});
+
 scenario('an aborted signal prevents a write, and ends an iteration within a page', async ({ client, stream, fill, numbers }) => {
   await fill(2);
   const controller = new AbortController();
