@@ -30,6 +30,8 @@ log = logging.getLogger("millstream")
 PATH = "/millstream.v1.DeliveryService/Consume"
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
+# The longest time for which an acknowledgement waits for others. A message costs more than ten fast handlers.
+JOIN_SECONDS = 0.005
 # If an entry has waited this long for a handler, the window returns to its base, and the entries beyond that go to others.
 WAIT_SECONDS = 0.2
 # If no handler has started for this time, the entries that wait go to other consumers.
@@ -142,6 +144,7 @@ class AsyncConsumer:
         # The state of the current call. `_call` is set from `started` on.
         self._call: Stream | None = None
         self._unsent: list[Settlement] = []
+        self._sending: asyncio.Handle | None = None
         self._extending: set[int] = set()
         self._drained = False
         self._heartbeat: asyncio.TimerHandle | None = None
@@ -371,10 +374,10 @@ class AsyncConsumer:
         self._call, self._drained = None, False
         self._unsent.clear()
         self._extending.clear()
-        for timer in (self._extension, self._heartbeat, self._stall_check, self._wait_check):
+        for timer in (self._extension, self._heartbeat, self._stall_check, self._wait_check, self._sending):
             if timer is not None:
                 timer.cancel()
-        self._heartbeat = self._stall_check = self._wait_check = None
+        self._heartbeat = self._stall_check = self._wait_check = self._sending = None
         # The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
         self._release_waiting()
         self._changed.set()
@@ -619,13 +622,22 @@ class AsyncConsumer:
         self._queue(settlement)
 
     def _queue(self, settlement: Settlement) -> None:
-        """Sends a settlement together with the others of this iteration of the event loop, if there is a call."""
-        if self._call is not None:
-            if not self._unsent:
-                self._loop.call_soon(self._send_settlements)
-            self._unsent.append(settlement)
+        """Sends a settlement together with the others of this iteration of the event loop, if there is a call.
+
+        Acknowledgements also wait for later ones while more entries than they are waiting, so that no handler runs out of work.
+        """
+        if self._call is None:
+            return
+        self._unsent.append(settlement)
+        if settlement.action is Action.ACK and len(self._unsent) < len(self._waiting):
+            self._sending = self._sending or self._loop.call_later(JOIN_SECONDS, self._send_settlements)
+        elif self._sending is None or isinstance(self._sending, asyncio.TimerHandle):
+            if self._sending is not None:
+                self._sending.cancel()
+            self._sending = self._loop.call_soon(self._send_settlements)
 
     def _send_settlements(self) -> None:
+        self._sending = None
         unsent, self._unsent = [convert.to_settlement(settlement) for settlement in self._unsent], []
         for start in range(0, len(unsent), MESSAGE_SETTLEMENTS_MAX):
             request = pb.ConsumeRequest()

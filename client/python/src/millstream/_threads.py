@@ -6,8 +6,8 @@ import queue
 import selectors
 import sys
 import threading
+from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -15,8 +15,6 @@ from typing import Any, TypeVar
 from ._process import uses_gevent
 
 T = TypeVar("T")
-# What a function has returned, and what it has raised.
-_Outcome = tuple[object, BaseException | None]
 
 # Python runs signal handlers only in the main thread, and a signal that another thread receives does not wake it.
 SIGNAL_CHECK_SECONDS = 0.25
@@ -107,47 +105,83 @@ def wait(coroutine: Coroutine[Any, Any, T]) -> T:
         future.cancel()
 
 
+class _Outcome(asyncio.Future[object]):
+    def cancel(self, msg: object = None) -> bool:
+        """A thread cannot be cancelled. The task that waits for it gets its CancelledError when the function has ended."""
+        return False
+
+
 class Workers:
-    """Runs functions in daemon threads. ThreadPoolExecutor would let a stuck handler prevent the exit of the process."""
+    """Runs functions in daemon threads. ThreadPoolExecutor would let a stuck handler prevent the exit of the process.
+
+    Waking a thread costs more than a fast function. So only one is woken at a time, which wakes the next before it calls a
+    function, and the loop is woken once for all functions that end before it runs.
+    """
 
     def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[tuple[Callable[[], object], Future[_Outcome]] | None] = queue.SimpleQueue()
+        self._loop = asyncio.get_running_loop()
+        self._jobs: deque[tuple[Callable[[], object], _Outcome]] = deque()
+        # With what the function has returned, and what it has raised.
+        self._ended: deque[tuple[_Outcome, object, BaseException | None]] = deque()
+        # True lets a thread look for jobs, and False ends it.
+        self._wakeups: queue.SimpleQueue[bool] = queue.SimpleQueue()
+        # Each is cleared before its queue is read, so that nothing stays there unnoticed.
+        self._is_waking_thread = self._is_waking_loop = False
         self._threads = self._busy = 0
 
-    async def run(self, function: Callable[[], object]) -> object:
-        """Calls `function` in a thread, and returns its value or raises its exception. Starts a thread if all are busy."""
+    def run(self, function: Callable[[], object]) -> asyncio.Future[object]:
+        """Calls `function` in a thread, and returns the future of its result. Starts a thread if all are busy."""
         if self._busy == self._threads:
             threading.Thread(target=self._work, name=f"millstream-handler-{self._threads}", daemon=True).start()
             self._threads += 1
-        outcome: Future[_Outcome] = Future()
-        outcome.set_running_or_notify_cancel()
-        self._jobs.put((function, outcome))
+        outcome = _Outcome(loop=self._loop)
         self._busy += 1
-        try:
-            value, error = await asyncio.wrap_future(outcome)
-        except asyncio.CancelledError:
-            # The thread cannot be cancelled, and stays busy until the function ends.
-            await asyncio.wrap_future(outcome)
-            raise
-        finally:
-            self._busy -= 1
-        if isinstance(error, Exception):
-            raise error
-        if error is not None:
-            # SystemExit would end the event loop of all clients.
-            raise RuntimeError(repr(error)) from error
-        return value
+        self._jobs.append((function, outcome))
+        self._wake_thread()
+        return outcome
+
+    def _wake_thread(self) -> None:
+        if self._jobs and not self._is_waking_thread:
+            self._is_waking_thread = True
+            self._wakeups.put(True)
 
     def _work(self) -> None:
-        for function, outcome in iter(self._jobs.get, None):
-            try:
-                value = function()
-            except BaseException as error:
-                outcome.set_result((None, error))
+        while self._wakeups.get():
+            self._is_waking_thread = False
+            while self._run_next():
+                pass
+
+    def _run_next(self) -> bool:
+        try:
+            function, outcome = self._jobs.popleft()
+        except IndexError:
+            return False
+        self._wake_thread()
+        try:
+            self._ended.append((outcome, function(), None))
+        except BaseException as error:
+            self._ended.append((outcome, None, error))
+        if not self._is_waking_loop:
+            self._is_waking_loop = True
+            self._loop.call_soon_threadsafe(self._report)
+        return True
+
+    def _report(self) -> None:
+        self._is_waking_loop = False
+        while self._ended:
+            outcome, value, error = self._ended.popleft()
+            self._busy -= 1
+            if error is None:
+                outcome.set_result(value)
+            elif isinstance(error, Exception) and not isinstance(error, StopIteration):
+                outcome.set_exception(error)
             else:
-                outcome.set_result((value, None))
+                # SystemExit would end the event loop of all clients, and a future refuses StopIteration.
+                replacement = RuntimeError(repr(error))
+                replacement.__cause__ = error
+                outcome.set_exception(replacement)
 
     def close(self) -> None:
-        """Ends each thread after its current function."""
+        """Ends each thread when no function is left for it."""
         for _ in range(self._threads):
-            self._jobs.put(None)
+            self._wakeups.put(False)
