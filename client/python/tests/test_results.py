@@ -197,7 +197,7 @@ class Results(Case):
         call = client._calls.call_unless_full
 
         async def count(request, *arguments):
-            sizes.append(sum(operation.HasField("settle") for operation in request.operations))
+            sizes.append(sum(len(operation.settle.settlements) for operation in request.operations))
             if intercept is not None:
                 await intercept(len(sizes), started)
             await call(request, *arguments)

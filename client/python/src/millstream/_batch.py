@@ -65,10 +65,12 @@ class Batch:
         idempotency_key: str | bytes | None = None,
     ) -> "Batch":
         """Adds an entry for a stream, with the options of `Client.append_once`. Its result is the id."""
+        operation = BatchOperation()
+        append = operation.append
         with encoding():
-            append = convert.to_append(stream, fields, max_length, if_key_last_id)
+            convert.set_append(append, stream, fields, max_length, if_key_last_id)
             convert.set_producer(append, producer, idempotency_key)
-        return self._add(BatchOperation(append=append))
+        return self._add(operation)
 
     def schedule(
         self,

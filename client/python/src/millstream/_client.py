@@ -112,8 +112,9 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         The user then also needs the permissions `multi` and `watch`.
         `if_key_last_id` is the same condition on the entries with this entry's value in the key field; see `set_key_field`.
         """
+        append = streams.AppendRequest()
         with encoding():
-            append = convert.to_append(stream, fields, max_length, if_key_last_id)
+            convert.set_append(append, stream, fields, max_length, if_key_last_id)
             request_key = None if key is None else convert.check_key(key)
         return convert.from_id((await self._append(append, request_key, if_last_id)).id)
 
@@ -138,8 +139,9 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         """
         if (request_key is None) == (producer is None):
             raise invalid("key", "exactly one of request_key and producer is needed")
+        append = streams.AppendRequest()
         with encoding():
-            append = convert.to_append(stream, fields, max_length, if_key_last_id)
+            convert.set_append(append, stream, fields, max_length, if_key_last_id)
             convert.set_producer(append, producer, idempotency_key)
             if request_key is not None:
                 convert.check_key(request_key, "request_key")
@@ -494,6 +496,8 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     async def settle(self, stream: str, group: str, consumer: str, settlements: Iterable[Settlement]) -> list[bool]:
         """Applies 1 to 10,000 settlements. A result is False if the consumer did not have that delivery."""
         with encoding():
-            messages = [convert.to_settlement(settlement) for settlement in settlements]
-            request = delivery.SettleRequest(stream=stream, group=group, consumer=consumer, settlements=messages)
+            request = delivery.SettleRequest(stream=stream, group=group, consumer=consumer)
+        with encoding("settlements"):
+            for settlement in settlements:
+                convert.add_settlement(request, settlement)
         return [result.accepted for result in (await self.call(request, delivery.SettleResponse)).results]

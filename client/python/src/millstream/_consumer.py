@@ -120,8 +120,6 @@ class AsyncConsumer:
         self._running: dict[asyncio.Task[None], Delivery] = {}
         # Handlers that were cancelled and have not ended. They take no place, and their results are ignored.
         self._abandoned: set[asyncio.Task[None]] = set()
-        # Running handlers that only wait until their result is stored.
-        self._returned: set[asyncio.Task[None]] = set()
         # The tokens of deliveries that have failed, until their handlers give up their places.
         self._failed: set[int] = set()
         # The most unsettled entries, which are fewer than the window while the handlers are slow, and what the node was told.
@@ -246,7 +244,8 @@ class AsyncConsumer:
             await self._changed.wait()
 
     def _abandon_handlers(self) -> None:
-        unfinished = [task for task in self._running if task not in self._returned and not task.done()]
+        # Like a settlement, a batch outlasts `grace`.
+        unfinished = [task for task, it in self._running.items() if it.token not in self._storing and not task.done()]
         if unfinished:
             log.warning("%d handlers did not finish; their entries are released", len(unfinished))
         for task in unfinished:
@@ -557,11 +556,9 @@ class AsyncConsumer:
         if result is not None and (problem := problem_of(result)):
             self._stop_with(invalid("handler", problem), delivery)
         elif isinstance(result, Batch):
-            storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
-            # Waiting limits the results in memory to `concurrency`. Like a settlement, the batch outlasts `grace`.
-            self._returned.add(task)
-            task.add_done_callback(self._returned.discard)
-            await asyncio.shield(storing)
+            # The handler keeps its place, which limits the results in memory to `concurrency`.
+            self._storing[delivery.token] = task
+            await self._store(delivery, result)
         else:
             self._settle(delivery, Action.ACK)
 
@@ -585,7 +582,7 @@ class AsyncConsumer:
         try:
             if action := await store(self._shared_calls, self._start, delivery, result, self._stopping):
                 self._settle(delivery, action)
-        except UnavailableError:
+        except (UnavailableError, asyncio.CancelledError):
             # Unlike a failure or an expired lease, this uses up no delivery.
             self._settle(delivery, Action.RELEASE)
         except Exception as error:
@@ -638,10 +635,12 @@ class AsyncConsumer:
 
     def _send_settlements(self) -> None:
         self._sending = None
-        unsent, self._unsent = [convert.to_settlement(settlement) for settlement in self._unsent], []
+        unsent, self._unsent = self._unsent, []
         for start in range(0, len(unsent), MESSAGE_SETTLEMENTS_MAX):
             request = pb.ConsumeRequest()
-            request.settle.settlements.extend(unsent[start : start + MESSAGE_SETTLEMENTS_MAX])
+            settle = request.settle
+            for settlement in unsent[start : start + MESSAGE_SETTLEMENTS_MAX]:
+                convert.add_settlement(settle, settlement)
             self._send(request)
 
     def _send(self, request: pb.ConsumeRequest) -> None:

@@ -13,6 +13,7 @@ from ._errors import invalid
 from ._fields import to_bytes as to_bytes
 from ._fields import to_pairs
 from ._types import (
+    Action,
     Capacity,
     CapacityInfo,
     Condition,
@@ -46,6 +47,7 @@ Field: TypeAlias = "FieldDescriptor | native.FieldDescriptor"
 # Ten years, the longest duration that the server accepts anywhere.
 SECONDS_MAX = 3650 * 86400
 KEY_BYTES_MAX = 1024
+_ACTIONS: dict[Action, Any] = {action: delivery.SettleAction.Value(f"SETTLE_ACTION_{action.name}") for action in Action}
 
 
 def is_duration(field: Field) -> bool:
@@ -85,17 +87,25 @@ def to_optional_bytes(value: str | bytes | None) -> bytes | None:
 
 
 def to_fields(fields: Fields) -> list[common.Field]:
-    return to_pairs(fields, common.Field)
+    return [common.Field(name=name, value=value) for name, value in to_pairs(fields)]
 
 
-def to_append(
-    stream: str, fields: Fields, max_length: int | None = None, if_key_last_id: EntryId | str | None = None
-) -> streams.AppendRequest:
-    trim = None if max_length is None else common.TrimPolicy(max_length=max_length)
-    request = streams.AppendRequest(stream=stream, fields=to_fields(fields), trim=trim)
+def set_append(
+    append: streams.AppendRequest,
+    stream: str,
+    fields: Fields,
+    max_length: int | None = None,
+    if_key_last_id: EntryId | str | None = None,
+) -> None:
+    append.stream = stream
+    add = append.fields.add
+    for name, value in to_pairs(fields):
+        field = add()
+        field.name, field.value = name, value
+    if max_length is not None:
+        append.trim.max_length = max_length
     if if_key_last_id is not None:
-        request.if_key_last_id.CopyFrom(to_id(if_key_last_id))
-    return request
+        set_id(append.if_key_last_id, if_key_last_id)
 
 
 def set_producer(append: streams.AppendRequest, producer: str | bytes | None, idempotency_key: str | bytes | None) -> None:
@@ -122,12 +132,18 @@ def set_idempotency(
         message.key = to_bytes(key)
 
 
-def to_id(entry_id: EntryId | str) -> common.EntryId:
+def set_id(message: common.EntryId, entry_id: EntryId | str) -> None:
     if isinstance(entry_id, str):
         entry_id = EntryId.parse(entry_id)
     if not isinstance(entry_id, EntryId):
         raise invalid("id", f"expected an EntryId or its text, not {type(entry_id).__name__}")
-    return common.EntryId(ms=entry_id.ms, seq=entry_id.seq)
+    message.ms, message.seq = entry_id.ms, entry_id.seq
+
+
+def to_id(entry_id: EntryId | str) -> common.EntryId:
+    message = common.EntryId()
+    set_id(message, entry_id)
+    return message
 
 
 def to_ids(field: str, ids: Ids) -> list[common.EntryId]:
@@ -279,14 +295,15 @@ def to_schedule(
     )
 
 
-def to_settlement(settlement: Settlement) -> delivery.Settlement:
-    return delivery.Settlement(
-        id=to_id(settlement.id),
-        token=settlement.token,
-        action=f"SETTLE_ACTION_{settlement.action.name}",
-        reason=settlement.reason,
-        delay_ms=None if settlement.delay is None else to_ms("delay", settlement.delay),
-    )
+def add_settlement(request: delivery.SettleRequest | delivery.Settlements, settlement: Settlement) -> None:
+    # Constructors and copies of messages cost several times as much as assignments.
+    message = request.settlements.add()
+    set_id(message.id, settlement.id)
+    message.token, message.action = settlement.token, _ACTIONS[settlement.action]
+    if settlement.reason:
+        message.reason = settlement.reason
+    if settlement.delay is not None:
+        message.delay_ms = to_ms("delay", settlement.delay)
 
 
 def from_id(message: common.EntryId) -> EntryId:

@@ -1,13 +1,11 @@
 """Checks the fields of a new entry, and converts them to bytes."""
 
 import math
-from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from collections.abc import Mapping
+from typing import Any
 
 from ._errors import encoding, invalid
 from ._json import TEXT_TYPES, is_model, json_fields, to_plain
-
-T = TypeVar("T")
 
 
 def to_bytes(value: str | bytes) -> bytes:
@@ -35,20 +33,20 @@ def to_value(value: object) -> bytes:
     return repr(float(value)).encode()
 
 
-def to_pairs(fields: Any, make: Callable[..., T]) -> list[T]:
-    """Calls `make(name=..., value=...)` for each field."""
+def to_pairs(fields: Any) -> list[tuple[bytes, bytes]]:
+    pairs = []
     with encoding("fields"):
-        if isinstance(fields, Mapping):
+        # The test for an abstract class is slow.
+        if isinstance(fields, (dict, Mapping)):
             fields = fields.items()
         elif is_model(fields):
             fields = json_fields(fields).items()
-        pairs = []
         for pair in fields:
             # A string of two characters would unpack like a pair.
             if not isinstance(pair, (tuple, list)):
                 raise TypeError("expected a mapping, or pairs of name and value")
             name, value = pair
-            pairs.append(make(name=to_bytes(name), value=to_value(value)))
+            pairs.append((to_bytes(name), value if type(value) is bytes else to_value(value)))
     if not pairs:
         raise invalid("fields", "at least one is needed")
     return pairs

@@ -27,7 +27,6 @@ from ._errors import (
     refusal,
 )
 from ._failure import pauses
-from ._fields import to_pairs
 from ._future import EntryFuture
 from ._process import keep
 from ._types import EntryId, Fields
@@ -200,8 +199,7 @@ class AsyncProducer:
         request = batches.BatchRequest()
         append = request.operations.add().append
         with encoding():
-            append.stream = self._stream
-            to_pairs(fields, append.fields.add)
+            convert.set_append(append, self._stream, fields)
             convert.set_producer(append, producer, idempotency_key)
             if key is not None:
                 append.request.key = convert.check_key(key)

@@ -3,7 +3,6 @@
 import asyncio
 import inspect
 import logging
-from contextlib import nullcontext
 
 from . import _convert as convert
 from ._batch import Batch
@@ -11,8 +10,9 @@ from ._errors import AlreadyExistsError, ConflictError, OutcomeUnknownError, Rea
 from ._failure import pauses
 from ._sharing import SharedCalls
 from ._types import Action, Delivery, Settlement
-from .v1.batch_service_pb2 import BatchOperation, BatchRequest
-from .v1.delivery_service_pb2 import ConsumeStart, SettleRequest
+from .v1.batch_service_pb2 import BatchRequest
+from .v1.consumer_group_service_pb2 import AckRequest
+from .v1.delivery_service_pb2 import ConsumeStart
 
 log = logging.getLogger("millstream")
 
@@ -28,9 +28,11 @@ def _is_result(value: object) -> bool:
 
 def problem_of(value: object) -> str | None:
     """Tells why an acknowledgement would lose the work in the value that a handler has returned, if it would."""
+    if isinstance(value, Batch):
+        return None
     if inspect.isgenerator(value) or inspect.isasyncgen(value):
         return "returned a generator, whose body would never run"
-    if _is_result(value) and not isinstance(value, Batch):
+    if _is_result(value):
         return "returned a Batch of another copy of the package"
     if isinstance(value, list | tuple | set) and any(map(_is_result, value)):
         return "returned a collection of batches; add all operations to one Batch"
@@ -44,19 +46,27 @@ async def store(
 
     Raises RefusedError or ClosedError, and UnavailableError only if there is no room and `stopping` is set.
     """
-    ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
-    # A second acknowledgement would look like a lost lease.
-    if any((it.ack.stream, it.ack.group) == (start.stream, start.group) and ack.id in it.ack.ids for it in result.operations):
+    if any(it.HasField("ack") and _acknowledges(it.ack, start, delivery) for it in result.operations):
+        # A second acknowledgement would look like a lost lease.
         raise invalid("batch", "must not acknowledge the handler's own entry, because the consumer does that")
-    settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
+    request = BatchRequest(operations=result.operations, guards=result.guards)
     # The settlement is last, so that an error has the index that the operation has in the result.
-    request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
-    tracing = calls.client._tracing
-    with nullcontext() if tracing is None else tracing.produce("send", request):
-        return await _repeat(calls, request, describe(start, delivery), stopping)
+    settle = request.operations.add().settle
+    settle.stream, settle.group, settle.consumer = start.stream, start.group, start.consumer
+    convert.add_settlement(settle, Settlement(delivery.id, Action.ACK, delivery.token))
+    if calls.client._tracing is None:
+        return await _repeat(calls, request, start, delivery, stopping)
+    with calls.client._tracing.produce("send", request):
+        return await _repeat(calls, request, start, delivery, stopping)
 
 
-async def _repeat(calls: SharedCalls, request: BatchRequest, entry: str, stopping: asyncio.Event) -> Action | None:
+def _acknowledges(ack: AckRequest, start: ConsumeStart, delivery: Delivery) -> bool:
+    return (ack.stream, ack.group) == (start.stream, start.group) and convert.to_id(delivery.id) in ack.ids
+
+
+async def _repeat(
+    calls: SharedCalls, request: BatchRequest, start: ConsumeStart, delivery: Delivery, stopping: asyncio.Event
+) -> Action | None:
     has_warned, delays, send = False, pauses(), calls.send
     while True:
         try:
@@ -65,23 +75,23 @@ async def _repeat(calls: SharedCalls, request: BatchRequest, entry: str, stoppin
         except AlreadyExistsError as duplicate:
             if "first_id" not in duplicate.metadata:
                 raise
-            log.info("the result of %s was stored before", entry)
+            log.info("the result of %s was stored before", describe(start, delivery))
             return Action.ACK
         except ConflictError as conflict:
             # Only the settlement names an entry. Any other condition is the handler's, which then decides again.
             if "id" not in conflict.metadata:
                 raise
-            log.warning("%s was settled before, or its lease is lost; this attempt stored no result", entry)
+            log.warning("%s was settled before, or its lease is lost; this attempt stored no result", describe(start, delivery))
             # After a move of the group, the entry holds its ordering key until the old delivery ends.
             return Action.RELEASE
         except (UnavailableError, OutcomeUnknownError) as error:
             if error.reason not in (Reason.STREAM_FULL, Reason.OVERLOADED) or isinstance(error, OutcomeUnknownError):
                 # Only one batch with the token can succeed.
-                log.warning("repeating the result of %s after: %s", entry, error)
+                log.warning("repeating the result of %s after: %s", describe(start, delivery), error)
             elif stopping.is_set():
                 raise
             elif not has_warned:
-                log.warning("the result of %s waits: %s", entry, error)
+                log.warning("the result of %s waits: %s", describe(start, delivery), error)
                 has_warned = True
         # A result that finds no room would have the node refuse others with it.
         send = calls.send_alone

@@ -90,7 +90,7 @@ class SharedCalls:
                     waiting.is_stored.set_exception(error)
 
     async def _send_together(self, requests: list[BatchRequest]) -> None:
-        joined, delays = BatchRequest(operations=[it for request in requests for it in request.operations]), pauses()
+        joined, delays = _joined(requests), pauses()
         while True:
             try:
                 await self.send_alone(joined)
@@ -99,6 +99,16 @@ class SharedCalls:
                 # Only one batch with these tokens can succeed.
                 log.warning("repeating %d results after: %s", len(requests), error)
             await asyncio.sleep(next(delays))
+
+
+def _joined(requests: list[BatchRequest]) -> BatchRequest:
+    """Puts all settlements into one operation, which a node applies faster than one for each."""
+    operations = [request.operations[:] for request in requests]
+    joined = BatchRequest(operations=[it for own in operations for it in own[:-1]])
+    settle = joined.operations.add()
+    for own in operations:
+        settle.MergeFrom(own[-1])
+    return joined
 
 
 def _can_share(request: BatchRequest) -> bool:

@@ -104,13 +104,13 @@ class Delivery(Entry):
 
     def __post_init__(self) -> None:
         if type(self.fields) is not tuple:
-            pairs = to_pairs(self.fields, lambda name, value: (name, value)) if self.fields else []
+            pairs = to_pairs(self.fields) if self.fields else []
             object.__setattr__(self, "fields", tuple(pairs))
 
     @staticmethod
     def of(fields: Fields, *, id: EntryId | str = "1-0", delivery_count: int = 1) -> "Delivery":
         """Makes a delivery for the unit test of a handler, from the fields of an append."""
-        pairs = to_pairs(fields, lambda name, value: (name, value))
+        pairs = to_pairs(fields)
         return Delivery(EntryId.parse(str(id)), tuple(pairs), delivery_count, 0)
 
 
