@@ -135,6 +135,36 @@ class Producer(Case):
         outcomes = await asyncio.gather(*results, return_exceptions=True)
         self.assertEqual([type(outcome) for outcome in outcomes], [m.EntryId, m.InvalidArgumentError] * 2 + [m.EntryId])
         self.assertEqual(self.numbers(), [0, 1, 2])
+        for error in outcomes[1::2]:
+            self.assertEqual((str(error).split()[0], error.metadata["field"]), ("fields", "fields"))
+            self.assertNotIn("operation", error.metadata)
+
+    def test_the_error_for_a_wrong_type_names_the_argument(self):
+        client, producer, fields = self.client, m.Producer(self.client, self.stream), {"a": 1}
+        for name, call in [
+            ("idempotency_key", lambda: producer.send(fields, producer="p", idempotency_key=1)),
+            ("producer", lambda: producer.send(fields, producer=1, idempotency_key="k")),
+            ("key", lambda: producer.send(fields, key="\ud800")),
+            ("stream", lambda: m.Producer(client, 1).send(fields)),
+            ("stream", lambda: client.append("\ud800", fields)),
+            ("max_length", lambda: client.append("s", fields, max_length="1")),
+            ("max_length", lambda: client.trim("s", max_length=-1)),
+            ("key", lambda: client.schedule_once("s", fields, producer="p", key=1, delay=1)),
+            ("cron", lambda: client.set_recurring_schedule("s", "n", fields, cron=1)),
+            ("group", lambda: client.ack("s", 1, [])),
+            ("ids", lambda: client.ack("s", "g", 1)),
+            ("name", lambda: m.Consumer(client, "s", "g", print, name=1)),
+            ("pattern", lambda: client.delete_defaults(1)),
+            ("field", lambda: client.set_key_field("s", 1)),
+            ("key", lambda: client.history("s", None)),
+            ("names", lambda: client.get_hash("h", [1])),
+            ("value", lambda: m.Batch().set_string("k", None)),
+            ("policy", lambda: client.set_policy("s", "g", 1)),
+            ("dead_letter_stream", lambda: client.declare_queue("s", "g", dead_letter_stream=1)),
+            ("filter", lambda: client.declare_queue("s", "g", filter=[m.Condition("a", equals=1)])),
+        ]:
+            with self.subTest(name), self.assertRaisesRegex(m.InvalidArgumentError, f"^{name}: "):
+                call()
 
     async def test_batches_are_just_small_enough_for_nginx(self):
         client = self.connect_async()

@@ -40,7 +40,7 @@ class Shrinking(unittest.IsolatedAsyncioTestCase):
             if delivery.token >= 100:
                 await asyncio.Event().wait()
 
-        self.responses, self.limits, self.released = asyncio.Queue(), [], []
+        self.responses, self.limits, self.released, self.acknowledged = asyncio.Queue(), [], [], []
         client = m.AsyncClient(unused_address())
         self.addAsyncCleanup(client.close)
         consumer = m.AsyncConsumer(client, "s", "g", handle)
@@ -55,6 +55,8 @@ class Shrinking(unittest.IsolatedAsyncioTestCase):
         if request.HasField("max_entries"):
             self.limits.append(request.max_entries)
         self.released += [it.token for it in request.settle.settlements if it.action == pb.SETTLE_ACTION_RELEASE]
+        if tokens := [it.token for it in request.settle.settlements if it.action == pb.SETTLE_ACTION_ACK]:
+            self.acknowledged.append(tokens)
 
     async def respond(self, **message):
         self.responses.put_nowait(pb.ConsumeResponse(**message).SerializeToString())
@@ -78,6 +80,18 @@ class Shrinking(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((self.limits, self.released), ([4, 8, 0], [102, 103, 104]))
         await self.confirm_releases(104)
         self.assertEqual(self.limits, [4, 8, 0, 2])
+
+    @mock.patch("millstream._consumer.JOIN_SECONDS", 3600)
+    async def test_acknowledgements_share_a_message_until_they_are_as_many_as_the_waiting_entries(self):
+        await self.start()
+        await self.deliver(*range(1, 9))
+        self.assertEqual(self.acknowledged, [[1, 2, 3, 4], [5, 6], [7], [8]])
+
+    @mock.patch("millstream._consumer.JOIN_SECONDS", 0)
+    async def test_an_acknowledgement_does_not_wait_for_a_slow_handler(self):
+        await self.start()
+        await self.deliver(1, 100, 101, 102)
+        self.assertEqual(self.acknowledged, [[1]])
 
     async def test_the_arrival_of_a_retry_returns_the_window_to_its_base(self):
         await self.start()

@@ -7,7 +7,7 @@ from google.protobuf import text_format
 
 from . import _convert as convert
 from ._errors import OutcomeUnknownError, encoding, invalid
-from ._fields import to_value
+from ._fields import named_value, to_bytes
 from ._json import null_names
 from ._types import EntryId, Fields, Ids, Value
 from .v1 import consumer_group_service_pb2 as groups
@@ -50,7 +50,7 @@ class Batch:
 
     def if_last_id(self, stream: str, last_id: EntryId | str) -> "Batch":
         """Fails the batch with ConflictError unless the stream has this last id before it. "0-0": it has never had an entry."""
-        with encoding():
+        with encoding(stream=stream):
             self.guards.append(Guard(stream=stream, last_id=convert.to_id(last_id)))
         return self
 
@@ -67,7 +67,7 @@ class Batch:
         """Adds an entry for a stream, with the options of `Client.append_once`. Its result is the id."""
         operation = BatchOperation()
         append = operation.append
-        with encoding():
+        with encoding(stream=stream):
             convert.set_append(append, stream, fields, max_length, if_key_last_id)
             convert.set_producer(append, producer, idempotency_key)
         return self._add(operation)
@@ -83,30 +83,31 @@ class Batch:
         keep_due: bool = False,
     ) -> "Batch":
         """Adds an entry that the server appends later, as `Client.schedule` does. Its result is the ticket."""
-        with encoding():
+        with encoding(stream=stream, name=name):
             schedule = convert.to_schedule(stream, fields, delay, at, name, keep_due)
         return self._add(BatchOperation(schedule=schedule))
 
     def ack(self, stream: str, group: str, ids: Ids) -> "Batch":
         """Its result is the number of acknowledged entries. A handler must not add its own entry."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             return self._add(BatchOperation(ack=groups.AckRequest(stream=stream, group=group, ids=convert.to_ids("ids", ids))))
 
     def set_group_position(self, stream: str, group: str, after: EntryId | str) -> "Batch":
         """Moves a group, as `Client.set_group_position` does. Its result is True."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = groups.SetGroupPositionRequest(stream=stream, group=group, position=convert.to_position(after))
         return self._add(BatchOperation(set_group_position=request))
 
     def set_string(self, key: str, value: Value, *, ttl: float | None = None) -> "Batch":
         """Sets a string, which is deleted after `ttl` seconds. A key of another type is refused. Its result is True."""
         ttl_ms = 0 if ttl is None else max(1, convert.to_ms("ttl", convert.check_seconds("ttl", ttl)))
-        with encoding():
-            return self._add(BatchOperation(set_string=values.SetStringRequest(key=key, value=to_value(value), ttl_ms=ttl_ms)))
+        with encoding(key=key):
+            request = values.SetStringRequest(key=key, value=named_value("value", value), ttl_ms=ttl_ms)
+        return self._add(BatchOperation(set_string=request))
 
     def set_hash_fields(self, key: str, fields: Fields) -> "Batch":
         """Sets up to 10,000 fields of a hash, and keeps the others. Its result is the number of new fields."""
-        with encoding():
+        with encoding(key=key):
             request = values.SetHashFieldsRequest(key=key, fields=convert.to_fields(fields))
         # Without a field, a property that is None would keep its old value in the hash.
         for name in null_names((field.name, field.value) for field in request.fields):
@@ -115,12 +116,12 @@ class Batch:
 
     def delete_hash_fields(self, key: str, names: Iterable[str | bytes]) -> "Batch":
         """Its result is the number of deleted fields."""
-        with encoding():
+        with encoding(key=key):
             return self._add(BatchOperation(delete_hash_fields=values.DeleteHashFieldsRequest(key=key, names=to_names(names))))
 
     def delete_key(self, key: str) -> "Batch":
         """Deletes a key of any type, also a stream. Its result is whether the key existed."""
-        with encoding():
+        with encoding(key=key):
             return self._add(BatchOperation(delete_stream=streams.DeleteStreamRequest(stream=key)))
 
 
@@ -130,7 +131,8 @@ Result = Batch
 def to_names(names: Iterable[str | bytes]) -> list[bytes]:
     if isinstance(names, str | bytes):
         raise invalid("names", "must be a list, also for one name")
-    return [convert.to_bytes(name) for name in names]
+    with encoding("names"):
+        return [to_bytes(name) for name in names]
 
 
 def from_result(result: BatchResult) -> EntryId | int | bool:

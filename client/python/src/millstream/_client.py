@@ -14,6 +14,7 @@ from ._dead_letters import DeadLetterCalls
 from ._errors import AlreadyExistsError, TrimmedError, UnavailableError, encoding, invalid, is_interrupt
 from ._event_sourcing import EventSourcingCalls
 from ._failure import pauses
+from ._fields import named_bytes
 from ._schedules import ScheduleCalls
 from ._types import (
     Appended,
@@ -113,7 +114,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         `if_key_last_id` is the same condition on the entries with this entry's value in the key field; see `set_key_field`.
         """
         append = streams.AppendRequest()
-        with encoding():
+        with encoding(stream=stream):
             convert.set_append(append, stream, fields, max_length, if_key_last_id)
             request_key = None if key is None else convert.check_key(key)
         return convert.from_id((await self._append(append, request_key, if_last_id)).id)
@@ -140,7 +141,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         if (request_key is None) == (producer is None):
             raise invalid("key", "exactly one of request_key and producer is needed")
         append = streams.AppendRequest()
-        with encoding():
+        with encoding(stream=stream):
             convert.set_append(append, stream, fields, max_length, if_key_last_id)
             convert.set_producer(append, producer, idempotency_key)
             if request_key is not None:
@@ -153,7 +154,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     ) -> streams.AppendResponse:
         request: streams.AppendRequest | batches.BatchRequest = append
         if if_last_id is not None:
-            with encoding():
+            with encoding("if_last_id"):
                 guard = batches.Guard(stream=append.stream, last_id=convert.to_id(if_last_id))
             request = batches.BatchRequest(operations=[batches.BatchOperation(append=append)], guards=[guard])
         if request_key is not None:
@@ -172,7 +173,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         # A node would name the fields of its request.
         if convert.check_seconds("duration", duration) > IDEMPOTENCY_SECONDS_MAX:
             raise invalid("duration", f"must be at most {IDEMPOTENCY_SECONDS_MAX} seconds")
-        with encoding():
+        with encoding(stream=stream):
             request = streams.ConfigureStreamRequest(
                 stream=stream,
                 create_stream=True,
@@ -195,7 +196,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         `after` is an exclusive start.
         """
-        with encoding():
+        with encoding(stream=stream):
             request = streams.RangeRequest(
                 stream=stream, start=convert.to_start(start, after), end=convert.to_bound(end), reverse=reverse
             )
@@ -208,7 +209,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         """
         if not isinstance(stream, str | bytes):
             raise invalid("stream", f"must be the name of one stream, not {type(stream).__name__}")
-        with encoding():
+        with encoding(stream=stream):
             position = streams.ReadPosition(stream=stream, after=convert.to_id(EntryId(0) if after is None else after))
             request = streams.ReadRequest(streams=[position], count=convert.check_count("count", count, PAGE_ENTRIES_MAX))
         for wait_ms in _waits_ms(wait):
@@ -232,7 +233,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
     async def _start_tail(self, stream: str, after: EntryId | str | None, report_trims: bool) -> tuple[list[Entry], EntryId]:
         """Does not wait: the retry of a call that waits for new entries would skip those between the attempts."""
-        with encoding():
+        with encoding(stream=stream):
             position = streams.ReadPosition(stream=stream, new_entries=True)
             if after is not None:
                 position.after.CopyFrom(convert.to_id(after))
@@ -268,14 +269,14 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         """Deletes the oldest entries beyond `max_length`, or those before `min_id`, even unread ones. Returns their number."""
         if (max_length is None) == (min_id is None):
             raise invalid("threshold", "exactly one of max_length and min_id is needed")
-        with encoding():
+        with encoding("max_length", stream=stream):
             policy = common.TrimPolicy(max_length=max_length, min_id=None if min_id is None else convert.to_id(min_id))
             request = streams.TrimRequest(stream=stream, policy=policy)
         return (await self.call(request, streams.TrimResponse)).trimmed
 
     async def info(self, stream: str) -> StreamInfo:
         """Describes a stream and then, in further calls, its groups. Raises NotFoundError for a missing stream."""
-        with encoding():
+        with encoding(stream=stream):
             request = groups.ListGroupsRequest(stream=stream, page_size=PAGE_ENTRIES_MAX)
         description = await self.call(streams.GetStreamRequest(stream=stream), streams.GetStreamResponse)
         its_groups: list[groups.GroupInfo] = []
@@ -288,13 +289,13 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
     async def configure_stream(self, stream: str, changes: StreamChanges, *, create_stream: bool = False) -> StreamSettings:
         """Changes at least one setting, keeps the others, and returns all. A missing stream needs `create_stream`."""
-        with encoding():
+        with encoding("changes", stream=stream):
             request = convert.to_configure(stream, changes, create_stream)
         return StreamSettings(**convert.from_message((await self.call(request, streams.ConfigureStreamResponse)).config))
 
     async def get_stream_settings(self, stream: str) -> StreamSettings:
         """Returns the settings that `configure_stream` changes. Raises NotFoundError for a missing stream."""
-        with encoding():
+        with encoding(stream=stream):
             request = streams.GetStreamRequest(stream=stream)
         return StreamSettings(**convert.from_message((await self.call(request, streams.GetStreamResponse)).config))
 
@@ -303,14 +304,13 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         Existing streams and groups keep their settings. All calls for defaults need administrative rights.
         """
-        with encoding():
-            request = patterns.SetDefaultsRequest(pattern=convert.to_bytes(pattern), defaults=convert.to_defaults(defaults))
+        with encoding("defaults"):
+            request = patterns.SetDefaultsRequest(pattern=named_bytes("pattern", pattern), defaults=convert.to_defaults(defaults))
         return (await self.call(request, patterns.SetDefaultsResponse)).replaced
 
     async def delete_defaults(self, pattern: str | bytes) -> bool:
         """Deletes the defaults for a pattern. Returns False if it had none."""
-        with encoding():
-            request = patterns.DeleteDefaultsRequest(pattern=convert.to_bytes(pattern))
+        request = patterns.DeleteDefaultsRequest(pattern=named_bytes("pattern", pattern))
         return (await self.call(request, patterns.DeleteDefaultsResponse)).deleted
 
     async def list_defaults(self) -> dict[str | bytes, Defaults]:
@@ -330,20 +330,20 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         Raises NotFoundError for a missing stream.
         """
-        with encoding():
+        with encoding("capacity", stream=stream):
             message = None if capacity is None else convert.to_capacity(capacity)
             request = streams.SetCapacityRequest(stream=stream, capacity=message)
         await self.call(request, streams.SetCapacityResponse)
 
     async def get_capacity(self, stream: str) -> CapacityInfo:
         """Returns the capacity of a stream, and how full it is. Raises NotFoundError for a missing stream."""
-        with encoding():
+        with encoding(stream=stream):
             request = streams.GetCapacityRequest(stream=stream)
         return convert.from_capacity_info(await self.call(request, streams.GetCapacityResponse))
 
     async def delete_stream(self, stream: str) -> bool:
         """Deletes a stream with its groups. Returns False if it did not exist."""
-        with encoding():
+        with encoding(stream=stream):
             request = streams.DeleteStreamRequest(stream=stream)
         return (await self.call(request, streams.DeleteStreamResponse)).deleted
 
@@ -356,7 +356,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         `delete_finished` replaces the stream's retention with one that deletes an entry when all groups have finished it.
         """
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = convert.to_queue(stream, group, delete_finished, options)
         return (await self.call(request, delivery.DeclareQueueResponse)).changed
 
@@ -366,7 +366,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         If the group exists, this raises AlreadyExistsError, or returns False with `exist_ok`.
         """
-        with encoding():
+        with encoding(stream=stream, group=group):
             position = convert.to_position(after)
             request = groups.CreateGroupRequest(stream=stream, group=group, position=position, create_stream=True)
         try:
@@ -382,13 +382,13 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
         If a group with a policy is moved back, the results of its earlier deliveries are refused.
         """
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = groups.SetGroupPositionRequest(stream=stream, group=group, position=convert.to_position(after))
         await self.call(request, groups.SetGroupPositionResponse)
 
     async def delete_group(self, stream: str, group: str) -> bool:
         """Deletes a group with its pending entries. Returns False if it did not exist."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = groups.DeleteGroupRequest(stream=stream, group=group)
         return (await self.call(request, groups.DeleteGroupResponse)).deleted
 
@@ -408,7 +408,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         fields. Raises NotFoundError for a missing group.
         """
         convert.check_count("count", count, PAGE_ENTRIES_MAX)
-        with encoding():
+        with encoding(stream=stream, group=group, consumer=consumer):
             position = groups.GroupReadPosition(stream=stream, new_entries=True)
             if pending_after is not None:
                 position.pending_after.CopyFrom(convert.to_id(pending_after))
@@ -422,7 +422,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
     async def ack(self, stream: str, group: str, ids: Ids) -> int:
         """Acknowledges up to 10,000 entries, whichever consumer has them. Returns the number of those that were pending."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = groups.AckRequest(stream=stream, group=group, ids=convert.to_ids("ids", ids))
         # A node refuses an empty list, which is the usual result of an idle read.
         return (await self.call(request, groups.AckResponse)).acknowledged if request.ids else 0
@@ -442,7 +442,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         `consumer` and `min_idle`, the seconds since the last delivery, select entries. Raises NotFoundError for a missing group.
         """
         limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
-        with encoding():
+        with encoding(stream=stream, group=group, consumer=consumer):
             request = groups.ListPendingRequest(stream=stream, group=group, start=convert.to_bound(start), consumer=consumer)
         request.min_idle_ms = convert.to_ms("min_idle", min_idle)
         entries: list[PendingEntry] = []
@@ -459,7 +459,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
 
     async def set_policy(self, stream: str, group: str, policy: Policy | None) -> None:
         """Replaces the whole policy of a group. None removes it."""
-        with encoding():
+        with encoding("policy", stream=stream, group=group):
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
         await self.call(request, delivery.SetPolicyResponse)
@@ -470,32 +470,32 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         An option is replaced as a whole.
         """
         changes = Policy() if changes is None else changes
-        with encoding():
+        with encoding("changes", stream=stream, group=group):
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
         await self.call(request, delivery.SetPolicyResponse)
 
     async def get_policy(self, stream: str, group: str) -> PolicyInfo:
         """Returns the policy of a group with its counters."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = delivery.GetPolicyRequest(stream=stream, group=group)
         return convert.from_policy_info(await self.call(request, delivery.GetPolicyResponse))
 
     async def pause_group(self, stream: str, group: str) -> bool:
         """Stops the deliveries of a group. Returns False if it was paused already."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = delivery.PauseGroupRequest(stream=stream, group=group)
         return (await self.call(request, delivery.PauseGroupResponse)).changed
 
     async def resume_group(self, stream: str, group: str) -> bool:
         """Continues the deliveries of a group, and closes its circuit breaker. Returns False if it was not paused."""
-        with encoding():
+        with encoding(stream=stream, group=group):
             request = delivery.ResumeGroupRequest(stream=stream, group=group)
         return (await self.call(request, delivery.ResumeGroupResponse)).changed
 
     async def settle(self, stream: str, group: str, consumer: str, settlements: Iterable[Settlement]) -> list[bool]:
         """Applies 1 to 10,000 settlements. A result is False if the consumer did not have that delivery."""
-        with encoding():
+        with encoding(stream=stream, group=group, consumer=consumer):
             request = delivery.SettleRequest(stream=stream, group=group, consumer=consumer)
         with encoding("settlements"):
             for settlement in settlements:

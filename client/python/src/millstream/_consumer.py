@@ -99,7 +99,7 @@ class AsyncConsumer:
         if max_entries is not None:
             convert.check_count("max_entries", max_entries, ENTRIES_MAX)
         self._window = Window(concurrency, max_entries)
-        with encoding():
+        with encoding(stream=stream, group=group, name=name):
             self._start = pb.ConsumeStart(
                 stream=stream,
                 group=group,

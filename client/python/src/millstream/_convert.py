@@ -9,9 +9,8 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 from . import _types
-from ._errors import invalid
-from ._fields import to_bytes as to_bytes
-from ._fields import to_pairs
+from ._errors import encoding, invalid
+from ._fields import named_bytes, to_bytes, to_pairs
 from ._types import (
     Action,
     Capacity,
@@ -103,7 +102,8 @@ def set_append(
         field = add()
         field.name, field.value = name, value
     if max_length is not None:
-        append.trim.max_length = max_length
+        with encoding("max_length"):
+            append.trim.max_length = max_length
     if if_key_last_id is not None:
         set_id(append.if_key_last_id, if_key_last_id)
 
@@ -112,24 +112,24 @@ def set_producer(append: streams.AppendRequest, producer: str | bytes | None, id
     if (producer is None) != (idempotency_key is None):
         raise invalid("idempotency_key", "must be given together with a producer")
     if producer is not None:
-        set_idempotency(append.idempotency, producer, idempotency_key)
+        set_idempotency(append.idempotency, producer, idempotency_key, "idempotency_key")
 
 
 def check_key(key: str, field: str = "key") -> str:
     # In a request, an empty key cannot be distinguished from none.
-    if not isinstance(key, str) or not 1 <= len(key.encode()) <= KEY_BYTES_MAX:
+    if not isinstance(key, str) or not 1 <= len(named_bytes(field, key)) <= KEY_BYTES_MAX:
         raise invalid(field, f"must be text of 1 to {KEY_BYTES_MAX} bytes")
     return key
 
 
 def set_idempotency(
-    message: streams.Idempotency | delivery.ScheduleIdempotency, producer: str | bytes, key: str | bytes | None
+    message: streams.Idempotency | delivery.ScheduleIdempotency, producer: str | bytes, key: str | bytes | None, key_name: str
 ) -> None:
-    message.producer_id = to_bytes(producer)
+    message.producer_id = named_bytes("producer", producer)
     if key is None:
         message.from_fields = True
     else:
-        message.key = to_bytes(key)
+        message.key = named_bytes(key_name, key)
 
 
 def set_id(message: common.EntryId, entry_id: EntryId | str) -> None:
@@ -149,7 +149,8 @@ def to_id(entry_id: EntryId | str) -> common.EntryId:
 def to_ids(field: str, ids: Ids) -> list[common.EntryId]:
     if isinstance(ids, str | EntryId):
         raise invalid(field, "must be a list, also for one id")
-    return [to_id(entry_id) for entry_id in ids]
+    with encoding(field):
+        return [to_id(entry_id) for entry_id in ids]
 
 
 def to_bound(entry_id: EntryId | str | None) -> common.IdBound | None:
@@ -192,11 +193,12 @@ def to_arguments(fields: Iterable[Field], settings: object, option: str | None =
     for field in fields:
         name = attribute_name(field)
         value = getattr(settings, name)
-        # The default of a repeated field is an empty list.
-        if field.default_value == []:
-            arguments[field.name] = [to_argument(field, element, option or name) for element in value]
-        elif value is not None or not field.has_presence:
-            arguments[field.name] = to_argument(field, value, option or name)
+        with encoding(option or name):
+            # The default of a repeated field is an empty list.
+            if field.default_value == []:
+                arguments[field.name] = [to_argument(field, element, option or name) for element in value]
+            elif value is not None or not field.has_presence:
+                arguments[field.name] = to_argument(field, value, option or name)
     return arguments
 
 
@@ -219,6 +221,8 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
         return to_ms(option, value)
     if field.type in (field.TYPE_UINT32, field.TYPE_UINT64) and not isinstance(value, SupportsIndex):
         raise invalid(option, f"{attribute_name(field)} must be an integer, not {type(value).__name__}")
+    if field.type == field.TYPE_STRING and not isinstance(value, str | bytes | None):
+        raise invalid(option, f"{attribute_name(field)} must be text, not {type(value).__name__}")
     return to_bytes(value) if field.type == field.TYPE_BYTES else value
 
 

@@ -32,7 +32,7 @@ class DeadLetterCalls(ClientBase):
         self, dead_letter_stream: str, *, after: EntryId | str | None = None, count: int | None = None
     ) -> list[DeadLetter]:
         """Returns the dead letters after an id in their stream: all of them, or the first `count`. It skips other entries."""
-        with encoding():
+        with encoding(dead_letter_stream=dead_letter_stream):
             request = streams.RangeRequest(stream=dead_letter_stream, start=convert.to_start(None, after))
         letters: list[DeadLetter] = []
         while entries := await self._entries(request, count):
@@ -57,10 +57,10 @@ class DeadLetterCalls(ClientBase):
         # Without an end, entries that fail again at once could keep this method running.
         last = []
         if end is None:
-            with encoding():
+            with encoding(dead_letter_stream=dead_letter_stream):
                 newest = streams.RangeRequest(stream=dead_letter_stream, reverse=True)
             last = await self._entries(newest, 1)
-        with encoding():
+        with encoding(stream=stream, group=group, dead_letter_stream=dead_letter_stream):
             request = delivery.RedriveRequest(
                 stream=stream,
                 group=group,
@@ -85,7 +85,7 @@ class DeadLetterCalls(ClientBase):
 
         Their dead letters are deleted too. A running handler sees `Delivery.cancelled`, and its result is not stored.
         """
-        with encoding():
+        with encoding(stream=stream):
             request = streams.DeleteEntriesRequest(stream=stream, ids=convert.to_ids("ids", ids))
         request.references = common.REFERENCES_DELETE
         return (await self.call(request, streams.DeleteEntriesResponse)).deleted if request.ids else 0

@@ -143,15 +143,31 @@ def is_interrupt(exception: tuple[object, ...]) -> bool:
 class encoding:
     """Converts the errors of protobuf about types, ranges and encodings to InvalidArgumentError.
 
+    Those do not name their field. So the error names the first of `texts` that is no text, and otherwise `field`.
+
     It is a class, because a producer uses it for each entry, and `contextmanager` is slow.
     """
 
-    def __init__(self, field: str = "request") -> None:
-        self._field = field
+    def __init__(self, field: str = "request", /, **texts: object) -> None:
+        self._field, self._texts = field, texts
 
     def __enter__(self) -> None:
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if isinstance(error, _ENCODING_ERRORS) and not isinstance(error, MillstreamError):
+            for field, value in self._texts.items():
+                if problem := _problem_of_text(value):
+                    raise invalid(field, problem) from error
             raise invalid(self._field, str(error)) from error
+
+
+def _problem_of_text(value: object) -> str | None:
+    # protobuf also takes None, and bytes that are UTF-8.
+    if not isinstance(value, str | bytes | None):
+        return f"expected str, not {type(value).__name__}"
+    try:
+        _ = value.decode() if isinstance(value, bytes) else value and value.encode()
+    except UnicodeError as error:
+        return str(error)
+    return None

@@ -6,7 +6,7 @@ from . import _convert as convert
 from ._base import ClientBase
 from ._batch import Batch, from_result, to_names
 from ._errors import encoding, invalid
-from ._fields import to_value
+from ._fields import named_value
 from ._types import Entry, EntryId, Value
 from .v1 import batch_service_pb2 as batches
 from .v1 import stream_service_pb2 as streams
@@ -19,13 +19,13 @@ class EventSourcingCalls(ClientBase):
 
         A missing stream is created. Existing entries are indexed after the call.
         """
-        with encoding():
+        with encoding("field", stream=stream):
             request = streams.SetKeyFieldRequest(stream=stream, key_field=convert.to_optional_bytes(field), create_stream=True)
         await self.call(request, streams.SetKeyFieldResponse)
 
     async def get_key_field(self, stream: str) -> str | bytes | None:
         """Returns the name of the key field, as text if it is UTF-8. Raises NotFoundError for a missing stream."""
-        with encoding():
+        with encoding(stream=stream):
             request = streams.GetKeyFieldRequest(stream=stream)
         return convert.from_bytes((await self.call(request, streams.GetKeyFieldResponse)).key_field) or None
 
@@ -33,9 +33,9 @@ class EventSourcingCalls(ClientBase):
         self, stream: str, key: Value, *, after: EntryId | str | None = None, count: int | None = None, reverse: bool = False
     ) -> list[Entry]:
         """Returns the entries with this value in the key field, like `range`. Raises InvalidArgumentError without an index."""
-        with encoding():
+        with encoding(stream=stream):
             start = convert.to_start(None, after)
-            request = streams.HistoryRequest(stream=stream, key=to_value(key), start=start, reverse=reverse)
+            request = streams.HistoryRequest(stream=stream, key=named_value("key", key), start=start, reverse=reverse)
         return await self._entries(request, count)
 
     async def erase_key(self, stream: str, key: Value) -> int:
@@ -43,8 +43,8 @@ class EventSourcingCalls(ClientBase):
 
         Each 1,000 entries are one command, so an error can leave a part of them deleted.
         """
-        with encoding():
-            request = streams.EraseKeyRequest(stream=stream, key=to_value(key))
+        with encoding(stream=stream):
+            request = streams.EraseKeyRequest(stream=stream, key=named_value("key", key))
         erased = 0
         while True:
             response = await self.call(request, streams.EraseKeyResponse)
@@ -63,13 +63,12 @@ class EventSourcingCalls(ClientBase):
             raise invalid("batch", "must be a Batch")
         request = batches.BatchRequest(operations=batch.operations, guards=batch.guards)
         if key is not None:
-            with encoding():
-                request.request.key = convert.check_key(key)
+            request.request.key = convert.check_key(key)
         return [from_result(result) for result in (await self.call(request, batches.BatchResponse)).results]
 
     async def get_string(self, key: str) -> str | None:
         """Returns a string, or None for a missing key. `encode(errors="surrogateescape")` restores bytes that are no text."""
-        with encoding():
+        with encoding(key=key):
             request = values.GetStringRequest(key=key)
         response = await self.call(request, values.GetStringResponse)
         return response.value.decode(errors="surrogateescape") if response.HasField("value") else None
@@ -79,7 +78,7 @@ class EventSourcingCalls(ClientBase):
 
         Without `names`, each 1,000 fields take a call, so they can be from different times. A missing hash is empty.
         """
-        with encoding():
+        with encoding(key=key):
             request = values.GetHashFieldsRequest(key=key, names=None if names is None else to_names(names))
         fields: dict[str, str] = {}
         while names is None or request.names:

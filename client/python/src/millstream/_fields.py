@@ -33,6 +33,19 @@ def to_value(value: object) -> bytes:
     return repr(float(value)).encode()
 
 
+def named_bytes(field: str, value: str | bytes) -> bytes:
+    """Converts an argument, and names it in the error."""
+    try:
+        return to_bytes(value)
+    except (TypeError, ValueError) as error:
+        raise invalid(field, str(error)) from error
+
+
+def named_value(field: str, value: object) -> bytes:
+    with encoding(field):
+        return to_value(value)
+
+
 def to_pairs(fields: Any) -> list[tuple[bytes, bytes]]:
     pairs = []
     with encoding("fields"):

@@ -5,6 +5,7 @@ import itertools
 import logging
 import math
 import os
+import re
 import time
 import weakref
 from collections import deque
@@ -20,6 +21,7 @@ from ._errors import (
     InvalidArgumentError,
     OutcomeUnknownError,
     Reason,
+    RefusedError,
     StreamFullError,
     UnavailableError,
     encoding,
@@ -36,6 +38,7 @@ from .v1 import stream_service_pb2 as streams
 log = logging.getLogger("millstream")
 
 BATCH_ENTRIES_MAX = 1_000
+_OPERATION = re.compile(r"^operations\[\d+\]\.append(\.|: )")
 
 _Result = EntryFuture | asyncio.Future[EntryId]
 
@@ -198,7 +201,7 @@ class AsyncProducer:
             raise ClosedError("the producer is closed")
         request = batches.BatchRequest()
         append = request.operations.add().append
-        with encoding():
+        with encoding(stream=self._stream):
             convert.set_append(append, self._stream, fields)
             convert.set_producer(append, producer, idempotency_key)
             if key is not None:
@@ -353,7 +356,7 @@ class AsyncProducer:
             response = await self._calls.call(request, batches.BatchResponse, self._time_limit())
         except InvalidArgumentError as error:
             if len(batch) == 1:
-                return [error]
+                return [_of_entry(error)]
             # One malformed entry makes the node refuse the whole batch. Halving finds that entry.
             half = len(batch) // 2
             first = await self._append(batch[:half])
@@ -383,7 +386,16 @@ def _outcomes(response: batches.BatchResponse) -> Iterator[EntryId | Exception]:
         # Nothing in the batch makes room, so no entry after such a refusal was appended.
         if reason is Reason.STREAM_FULL:
             return
-        yield refusal(result.error.message, reason, result.error.metadata)
+        yield _of_entry(refusal(result.error.message, reason, result.error.metadata))
+
+
+def _of_entry(error: RefusedError) -> RefusedError:
+    """Removes the place of an entry in its batch from its error, because the caller knows nothing of batches."""
+    error.args = (_OPERATION.sub("", str(error), count=1),)
+    error.metadata.pop("operation", None)
+    if "field" in error.metadata:
+        error.metadata["field"] = _OPERATION.sub("", error.metadata["field"], count=1)
+    return error
 
 
 def _complete(result: _Result, outcome: EntryId | Exception) -> None:

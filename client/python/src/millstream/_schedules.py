@@ -43,7 +43,7 @@ class ScheduleCalls(ClientBase):
 
         It replaces the entry that waits with the same `name`. With `keep_due`, it is due when that one was.
         """
-        with encoding():
+        with encoding(stream=stream, name=name):
             request = convert.to_schedule(stream, fields, delay, at, name, keep_due)
         return convert.from_id((await self.call(request, delivery.ScheduleResponse)).ticket)
 
@@ -61,22 +61,22 @@ class ScheduleCalls(ClientBase):
 
         This idempotency key is remembered for the stream's window after the entry is due.
         """
-        with encoding():
+        with encoding(stream=stream):
             request = convert.to_schedule(stream, fields, delay, at)
-            convert.set_idempotency(request.idempotency, producer, key)
+            convert.set_idempotency(request.idempotency, producer, key, "key")
         response = await self.call(request, delivery.ScheduleResponse)
         return Scheduled(convert.from_id(response.ticket), response.duplicate)
 
     async def run_scheduled(self, stream: str, tickets: Ids) -> list[EntryId]:
         """Appends 1 to 10,000 scheduled entries now, and returns their ids. Unknown tickets are ignored."""
-        with encoding():
+        with encoding(stream=stream):
             request = delivery.RunScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
         return [convert.from_id(entry_id) for entry_id in (await self.call(request, delivery.RunScheduledResponse)).ids]
 
     async def list_scheduled(self, stream: str, start: EntryId | str | None = None, *, count: int | None = None) -> list[Entry]:
         """Returns the scheduled entries from the ticket `start` on: all of them, or the first `count`. Each id is a ticket."""
         limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
-        with encoding():
+        with encoding(stream=stream):
             request = delivery.ListScheduledRequest(stream=stream, start=convert.to_bound(start))
         entries: list[Entry] = []
         while True:
@@ -89,7 +89,7 @@ class ScheduleCalls(ClientBase):
 
     async def cancel_scheduled(self, stream: str, tickets: Ids) -> int:
         """Deletes 1 to 10,000 scheduled entries. Returns the number of those that were not appended yet."""
-        with encoding():
+        with encoding(stream=stream):
             request = delivery.CancelScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
         return (await self.call(request, delivery.CancelScheduledResponse)).cancelled
 
@@ -111,7 +111,7 @@ class ScheduleCalls(ClientBase):
         """
         if (every is None) == (cron is None):
             raise invalid("recurrence", "exactly one of every and cron is needed")
-        with encoding():
+        with encoding(stream=stream, name=name, cron=cron, time_zone=time_zone, no_overlap_group=no_overlap_group):
             every_ms = None if every is None else convert.to_ms("every", every)
             recurrence = delivery.Recurrence(every_ms=every_ms, cron=cron, time_zone=time_zone, no_overlap_group=no_overlap_group)
             request = delivery.SetRecurringScheduleRequest(
@@ -121,7 +121,7 @@ class ScheduleCalls(ClientBase):
 
     async def list_schedules(self, stream: str) -> list[NamedSchedule]:
         """Returns the recurring schedules and the scheduled entries with names, in byte order of those."""
-        with encoding():
+        with encoding(stream=stream):
             request = delivery.ListSchedulesRequest(stream=stream)
         schedules: list[NamedSchedule] = []
         while True:
@@ -133,24 +133,24 @@ class ScheduleCalls(ClientBase):
 
     async def pause_schedule(self, stream: str, name: str) -> bool:
         """Stops the ticks of a recurring schedule. They are not made up later. Returns False if it was paused already."""
-        with encoding():
+        with encoding(stream=stream, name=name):
             request = delivery.PauseScheduleRequest(stream=stream, name=name)
         return (await self.call(request, delivery.PauseScheduleResponse)).changed
 
     async def resume_schedule(self, stream: str, name: str) -> bool:
         """Continues a schedule with its next tick. Returns False if it was not paused."""
-        with encoding():
+        with encoding(stream=stream, name=name):
             request = delivery.ResumeScheduleRequest(stream=stream, name=name)
         return (await self.call(request, delivery.ResumeScheduleResponse)).changed
 
     async def trigger_schedule(self, stream: str, name: str) -> EntryId:
         """Appends the entry of a named schedule now, and returns its id. A recurring one keeps its next tick."""
-        with encoding():
+        with encoding(stream=stream, name=name):
             request = delivery.TriggerScheduleRequest(stream=stream, name=name)
         return convert.from_id((await self.call(request, delivery.TriggerScheduleResponse)).id)
 
     async def delete_schedule(self, stream: str, name: str) -> bool:
         """Deletes a recurring schedule, or the entry that waits with this name. Returns False if there was none."""
-        with encoding():
+        with encoding(stream=stream, name=name):
             request = delivery.DeleteScheduleRequest(stream=stream, name=name)
         return (await self.call(request, delivery.DeleteScheduleResponse)).deleted
