@@ -5,7 +5,7 @@ import copy
 import os
 import time
 from contextlib import suppress
-from typing import TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from google.protobuf.message import Message
 
@@ -63,8 +63,18 @@ _SERVICE_MODULES = (
     stream_service_pb2,
     value_service_pb2,
 )
-_METHODS = {
-    method.input_type.full_name: method
+
+
+class _Method(NamedTuple):
+    path: str
+    output_type: Any
+    writes: bool
+
+
+_METHODS: dict[object, _Method] = {
+    method.input_type: _Method(
+        f"/{service.full_name}/{method.name}", method.output_type, "request" in method.input_type.fields_by_name
+    )
     for module in _SERVICE_MODULES
     for service in module.DESCRIPTOR.services_by_name.values()
     for method in service.methods
@@ -83,15 +93,14 @@ def _with_wait(request: WaitingRequest, seconds: float) -> Message:
     return changed
 
 
-async def _exchange(transport: Transport, request: Message, deadline: float, *, writes: bool, has_key: bool = False) -> bytes:
+async def _exchange(
+    transport: Transport, request: Message, deadline: float, *, writes: bool, has_key: bool = False, encoded: bytes = b""
+) -> bytes:
     """Repeats a request until it succeeds, is refused, or the deadline (of `time.monotonic`) passes."""
-    method = _METHODS[request.DESCRIPTOR.full_name]
-    path, body = f"/{method.containing_service.full_name}/{method.name}", request.SerializeToString()
-    if time.monotonic() >= deadline:
+    path, body = _METHODS[request.DESCRIPTOR].path, encoded + request.SerializeToString()
+    if (began := time.monotonic()) >= deadline:
         raise UnavailableError("the time limit passed before the call was sent")
     maybe_applied, delays = False, pauses()
-    began = time.monotonic()
-    wait_end = began + wait_of(request)
     # Without a majority, most connections fail, and only the other nodes name the cause.
     cause: str | None = None
     while True:
@@ -127,7 +136,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
                 raise failure.error(maybe_applied) from None
         if isinstance(request, WaitingRequest):
             # A retry that began the whole wait again would exceed the deadline.
-            body = _with_wait(request, wait_end - time.monotonic()).SerializeToString()
+            body = _with_wait(request, began + wait_of(request) - time.monotonic()).SerializeToString()
 
 
 class _Session:
@@ -137,7 +146,7 @@ class _Session:
         self.unfinished: set[int] = set()
 
     def lowest(self) -> int:
-        return min(self.unfinished, default=self.next_sequence)
+        return min(self.unfinished) if self.unfinished else self.next_sequence
 
     def is_exhausted(self) -> bool:
         return self.next_sequence - self.lowest() >= SESSION_WINDOW
@@ -157,48 +166,53 @@ class Calls:
         if self._process_id != os.getpid():
             self._process_id, self._session, self._opening = os.getpid(), None, asyncio.Lock()
 
-    async def call(self, request: Message, response_type: type[Response], timeout: float) -> Response:
-        """Repeats a write while a stream is full. Each attempt gets a new sequence."""
+    async def call(self, request: Message, response_type: type[Response], timeout: float, encoded: bytes = b"") -> Response:
+        """Repeats a write while a stream is full. Each attempt gets a new sequence.
+
+        `encoded` has further fields of a write. They are not decoded, which saves three copies of a large batch.
+        """
         deadline = time.monotonic() + timeout
         last_start = deadline - min(ANSWER_SECONDS, timeout / 2)
         delays = pauses()
         while True:
             try:
-                return await self.call_unless_full(request, response_type, deadline - time.monotonic())
+                return await self.call_unless_full(request, response_type, deadline - time.monotonic(), encoded)
             except StreamFullError:
                 await on_loop(asyncio.sleep(min(next(delays), last_start - time.monotonic())))
                 if time.monotonic() >= last_start:
                     raise
 
-    async def call_unless_full(self, request: Message, response_type: type[Response], timeout: float) -> Response:
+    async def call_unless_full(
+        self, request: Message, response_type: type[Response], timeout: float, encoded: bytes = b""
+    ) -> Response:
         """Raises StreamFullError without waiting."""
-        method = _METHODS.get(request.DESCRIPTOR.full_name) if isinstance(request, Message) else None
+        method = _METHODS.get(request.DESCRIPTOR) if isinstance(request, Message) else None
         if method is None:
             raise invalid("request", "must be the request of a unary call of millstream.v1")
         if getattr(response_type, "DESCRIPTOR", None) is not method.output_type:
             raise invalid("response_type", f"must be {method.output_type.name}")
         deadline = time.monotonic() + timeout
-        if "request" in method.input_type.fields_by_name:
-            return response_type.FromString(await self._write(request, deadline))
+        if method.writes:
+            return response_type.FromString(await self._write(request, deadline, encoded))
         return response_type.FromString(await _exchange(self._transport, request, deadline, writes=False))
 
-    async def _write(self, original: Message, deadline: float) -> bytes:
+    async def _write(self, original: Message, deadline: float, encoded: bytes) -> bytes:
         # The caller's message stays unchanged, so that it can be sent again as a new write.
         request = type(original)()
         request.CopyFrom(original)
         identity: RequestIdentity = getattr(request, "request")  # noqa: B009 (Message does not declare the field)
         if identity.key:
             deadline = min(deadline, time.monotonic() + KEY_RETRY_SECONDS_MAX)
-            return await _exchange(self._transport, request, deadline, writes=True, has_key=True)
+            return await _exchange(self._transport, request, deadline, writes=True, has_key=True, encoded=encoded)
         lost = 0
         while True:
             session = await self._usable_session(deadline)
             sequence = session.next_sequence
-            identity.CopyFrom(RequestIdentity(session_id=session.id, sequence=sequence, completed_below=session.lowest()))
+            identity.session_id, identity.sequence, identity.completed_below = session.id, sequence, session.lowest()
             session.next_sequence += 1
             session.unfinished.add(sequence)
             try:
-                return await _exchange(self._transport, request, deadline, writes=True)
+                return await _exchange(self._transport, request, deadline, writes=True, encoded=encoded)
             except MillstreamError as error:
                 if error.reason is not Reason.SESSION_NOT_FOUND:
                     raise

@@ -351,9 +351,9 @@ class AsyncProducer:
     async def _append(self, batch: list[_Queued]) -> list[EntryId | Exception]:
         """Returns one outcome for each entry before the first one for which the stream has no room."""
         try:
-            request = batches.BatchRequest.FromString(b"".join([queued.request for queued in batch]))
-            request.mode = batches.BATCH_MODE_CONTINUE_ON_ERROR
-            response = await self._calls.call(request, batches.BatchResponse, self._time_limit())
+            request = batches.BatchRequest(mode=batches.BATCH_MODE_CONTINUE_ON_ERROR)
+            operations = b"".join([queued.request for queued in batch])
+            response = await self._calls.call(request, batches.BatchResponse, self._time_limit(), operations)
         except InvalidArgumentError as error:
             if len(batch) == 1:
                 return [_of_entry(error)]
