@@ -30,7 +30,7 @@ log = logging.getLogger("millstream")
 PATH = "/millstream.v1.DeliveryService/Consume"
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
-# The longest time for which an acknowledgement waits for others. A message costs more than ten fast handlers.
+# The longest time for which an acknowledgement waits for others. A message costs as much as several fast handlers.
 JOIN_SECONDS = 0.005
 # If an entry has waited this long for a handler, the window returns to its base, and the entries beyond that go to others.
 WAIT_SECONDS = 0.2
