@@ -30,6 +30,8 @@ x-node: &node
     MILLSTREAM_SENTINEL_LISTEN: 0.0.0.0:26379
     # With "true", an upgrade can be taken back until `millstream cluster finish-upgrade`.
     MILLSTREAM_MANUAL_UPGRADE: ${MILLSTREAM_MANUAL_UPGRADE:-false}
+    # With "true", the ports for gRPC also serve HTTP and JSON, with the same TLS and users; see docs/guide/http.md.
+    MILLSTREAM_HTTP_API: ${MILLSTREAM_HTTP_API:-false}
     # For the command line in the containers.
     MILLSTREAM_ENDPOINTS: node-1,node-2,node-3
     MILLSTREAM_USER: admin

@@ -56,17 +56,19 @@ case_addresses() {
   [[ $notes == *" ${pods[0]}:7420,${pods[1]}:7420,${pods[2]}:7420"* ]] || cluster_fail "the notes should name the pods"
 }
 
-# The new pods have less memory than maxmemory needs, and must notice that.
+# The new pods have less memory than maxmemory needs, and must notice that. They also serve HTTP.
 case_rollout() {
   local delay=4 before
   serve
   if has_logged 0 "too small for the settings"; then cluster_fail "the default limit should fit the settings"; fi
   before=$(pods)
   set_value readinessDelaySeconds $delay
+  set_value httpApi true
   set_value resources '{ requests: { cpu: 100m, memory: 100Mi }, limits: { memory: 1Gi } }'
   upgrade
   kubectl rollout status "statefulset/$name" --timeout "$((3 * patience))s" >/dev/null
   [[ -z $(comm -12 <(echo "$before") <(pods)) ]] || cluster_fail "all pods should be new"
+  check_http_append ca.crt "$name.shop.svc:7420" "$(secret password)"
   kubectl get pods "$name"-{2,1,0} -o json | jq --exit-status --argjson delay $delay '
     [.items[].status.containerStatuses[0].state.running.startedAt | fromdate] | .[0] + $delay <= .[1] and .[1] + $delay <= .[2]' \
     >/dev/null || cluster_fail "the nodes should restart one by one"

@@ -54,6 +54,7 @@ assert matches(
         "MILLSTREAM_SENTINEL_NAME": "007",
         "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
         "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
+        "MILLSTREAM_HTTP_API": "true",
         "MILLSTREAM_CONSOLE_LISTEN": "[::]:7424",
         "MILLSTREAM_CONSOLE_HOST": "streams-millstream-console.shop.svc,streams.example.net,streams",
     },

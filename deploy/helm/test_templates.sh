@@ -72,6 +72,7 @@ case_templates() {
 
   [[ $(render --set listenHost=0.0.0.0,console.enabled=true) != *'[::]'* ]] || cluster_fail "all ports should follow listenHost"
   [[ $(render) != *MANUAL_UPGRADE* ]] || cluster_fail "upgrades should finish by themselves"
+  [[ $(render) != *HTTP_API* ]] || cluster_fail "the HTTP API should be off by default"
   check_as_dependency
 
   refuses image.digest=latest "does not match pattern"

@@ -87,6 +87,30 @@ has_metric() {
   ! metrics_of "$1" wrong &>/dev/null && metrics_of "$1" "$2" | grep --line-regexp --fixed-strings "millstream_$3 $4"
 }
 
+# Prints the status of an append over HTTP, with the CA $1, at the address $2, and with the password $3 of `admin` if there is one.
+http_append() {
+  "$python" - "$@" <<'PYTHON'
+import base64
+import http.client
+import ssl
+import sys
+
+ca, address, *password = sys.argv[1:]
+headers = {"Content-Type": "application/json"}
+if password:
+    headers["Authorization"] = "Basic " + base64.b64encode(f"admin:{password[0]}".encode()).decode()
+connection = http.client.HTTPSConnection(address, timeout=10, context=ssl.create_default_context(cafile=ca))
+connection.request("POST", "/millstream.v1.StreamService/Append", '{"stream": "checks", "fields": {"from": "http"}}', headers)
+print(connection.getresponse().status)
+PYTHON
+}
+
+# Has the arguments of http_append.
+check_http_append() {
+  [[ $(http_append "$@") == 200 ]] || cluster_fail "an append over HTTP should succeed"
+  [[ $(http_append "$1" "$2") == 401 ]] || cluster_fail "an append over HTTP should need a password"
+}
+
 leave_sandbox() {
   local status=$? job
   trap '' HUP INT TERM

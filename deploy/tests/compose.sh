@@ -171,15 +171,18 @@ test_first_start() {
   check_other_container
   check_redis_addresses mymaster "${redis[@]}"
   [[ $(docker ps --format '{{.Ports}}') != *7424* ]] || cluster_fail "the console should be off by default"
+  [[ $(http_append "$work/ca.pem" 127.0.0.1:7420 "$(<"$work/password")") == 415 ]] || cluster_fail "the HTTP API should be off by default"
   compose exec node-1 millstream backup /backups/checks.backup
   compose exec node-1 millstream archive verify /backups/checks.backup
 }
 
 test_additions() {
-  MILLSTREAM_SENTINEL_NAME=streams MILLSTREAM_CONSOLE_HOST=streams.example.net \
+  MILLSTREAM_SENTINEL_NAME=streams MILLSTREAM_CONSOLE_HOST=streams.example.net MILLSTREAM_HTTP_API=true \
     compose --file "$deploy/compose.network.yaml" --file "$deploy/compose.console.yaml" --file "$deploy/compose.archive.yaml" up --detach --wait
   wait_for check_redis_addresses streams "${redis[@]}" --expect node-{1,2,3}:7379
   python3 "$deploy/check_console.py" "$work/ca.pem" 127.0.0.1:74{2,3,4}4 --host streams.example.net
+  wait_for is_healthy
+  check_http_append "$work/ca.pem" 127.0.0.1:7420 "$(<"$work/password")"
   [[ $(docker ps --format '{{.Ports}}' | grep -o '[^ ]*->7424' | cut -d : -f 1 | sort -u) == 127.0.0.1 ]] ||
     cluster_fail "the console should be published on loopback only"
 }
@@ -233,7 +236,7 @@ test_lost_majority
 application_verdict
 step "a first start"
 test_first_start
-step "the addresses for containers, the console and the archive"
+step "the addresses for containers, the console, the HTTP API and the archive"
 test_additions
 step "a restore from the archive"
 test_restore

@@ -78,10 +78,14 @@ redis:
   # clients outside Kubernetes, give each pod an address, such as "$(POD_NAME).example.net:7379", and add it to the certificate.
   advertise: ""
 
-# For clients inside Kubernetes. Redis clients may also use a load balancer; gRPC clients must reach the pods.
+# For clients inside Kubernetes. Redis and HTTP clients may also use a load balancer; gRPC clients must reach the pods.
 service:
   type: ClusterIP
   annotations: {}
+
+# Port 7420 also serves the API over HTTP and JSON, with the same users and certificate; see docs/guide/http.md. The nodes require a
+# login, so clients may use any host name.
+httpApi: false
 
 # The console for browsers, on port 7424 of each node and of the Service RELEASE-millstream-console. It has the users and the
 # certificate of the other client ports.
@@ -104,8 +108,8 @@ podMonitor:
 # Needs a network plugin that enforces policies. Only nodes may then connect to the port for nodes.
 networkPolicy:
   enabled: false
-  # Who may connect to the ports for gRPC and Redis besides the nodes and jobs of this release, as in `from` of a NetworkPolicy.
-  # Empty: everyone.
+  # Who may connect to the ports for gRPC, the HTTP API and Redis besides the nodes and jobs of this release, as in `from` of a
+  # NetworkPolicy. Empty: everyone.
   clients: []
   # The same for port 7480, with the metrics. Empty: no other pod.
   monitoring: []

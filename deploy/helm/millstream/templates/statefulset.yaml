@@ -122,6 +122,10 @@ spec:
             - name: MILLSTREAM_MANUAL_UPGRADE
               value: "true"
             {{- end }}
+            {{- if .Values.httpApi }}
+            - name: MILLSTREAM_HTTP_API
+              value: "true"
+            {{- end }}
             {{- if (.Values.console).enabled }}
             - name: MILLSTREAM_CONSOLE_LISTEN
               value: "{{ $host }}:7424"
