@@ -98,6 +98,7 @@ suite redis-compare-short default "${interop[@]}" node/interop/redis/differentia
 suite archive-short default "${interop[@]}" node/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter -k BugReportTest
 suite lab-short default "${interop[@]}" node/interop/lab/run.sh -k test_scenario -k test_restart -k gets_the_addresses
 suite console-short default "${interop[@]}" node/interop/console/run.sh --grep 'shared link|live tail|stays text'
+suite http-short default "${interop[@]}" node/interop/http/run.sh --quick
 suite prometheus full "${interop[@]}" deploy/prometheus/test.sh
 suite redis-compare full "${interop[@]}" node/interop/redis/differential/run.sh --seconds 60 --seed "$seed"
 suite redis-secure full "${interop[@]}" node/interop/redis/run.sh --quick --secure
@@ -106,6 +107,7 @@ suite site-drills full "${interop[@]}" node/interop/archive/run.sh -k test_drill
 suite split-drill full "${interop[@]}" node/interop/archive/run.sh -k test_drill_split
 suite lab full "${interop[@]}" node/interop/lab/run.sh
 suite console full "${interop[@]}" node/interop/console/run.sh
+suite http full "${interop[@]}" node/interop/http/run.sh
 suite frameworks full "${interop[@]}" node/interop/frameworks/run.sh --quick
 suite fakeredis full "${interop[@]}" node/interop/redis/published/run.sh fakeredis
 suite migrate full "${interop[@]}" node/interop/migrate/run.sh --quick
