@@ -7,12 +7,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, Either, join_all, select};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation;
 use prost::Message;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::lock::Mutex;
@@ -21,7 +22,33 @@ use crate::{Client, Error, Rpc};
 
 /// The results of a client and its clones that wait for the next call. A task sends each of these queues.
 #[derive(Default)]
-pub(crate) struct Results(Mutex<BTreeMap<Group, VecDeque<Queued>>>);
+pub(crate) struct Results {
+    queues: Mutex<BTreeMap<Group, VecDeque<Queued>>>,
+    arrived: Notify,
+}
+
+/// The longest pause between two shared calls.
+const GATHER_TIME_MAX: Duration = Duration::from_millis(1);
+
+impl Results {
+    fn waiting(&self, group: &Group) -> usize {
+        self.queues.lock().get(group).map_or(0, VecDeque::len)
+    }
+
+    /// Waits briefly until this many results wait. Fast handlers would otherwise form two halves that take turns.
+    async fn gather(&self, group: &Group, expected: usize) {
+        let gathering = async {
+            loop {
+                let arrived = self.arrived.notified();
+                if expected <= self.waiting(group) {
+                    break;
+                }
+                arrived.await;
+            }
+        };
+        let _ = timeout(GATHER_TIME_MAX, gathering).await;
+    }
+}
 
 /// The names of a stream and its group.
 type Group = (String, String);
@@ -74,11 +101,12 @@ async fn share(client: &Client, group: Group, request: &pb::BatchRequest, deadli
     let (results, (outcome, mut received)) = (&client.shared.results, oneshot::channel());
     let queued = Queued { client: client.clone(), operations: request.operations.clone(), bytes, deadline, outcome };
     let is_first = {
-        let mut queues = results.0.lock();
+        let mut queues = results.queues.lock();
         let is_first = !queues.contains_key(&group);
         queues.entry(group.clone()).or_default().push_back(queued);
         is_first
     };
+    results.arrived.notify_waiters();
     if is_first {
         tokio::spawn(Sender { client: Some(client.clone()), group: group.clone() }.send_all());
     }
@@ -86,7 +114,7 @@ async fn share(client: &Client, group: Group, request: &pb::BatchRequest, deadli
     if let Ok(outcome) = timeout(client.deadline / 10, &mut received).await {
         return outcome.ok();
     }
-    if let Some(queue) = results.0.lock().get_mut(&group) {
+    if let Some(queue) = results.queues.lock().get_mut(&group) {
         // Any other result with this deadline is sent alone too, which is harmless.
         queue.retain(|queued| queued.deadline != deadline);
     }
@@ -114,13 +142,17 @@ struct Sender {
 impl Sender {
     async fn send_all(mut self) {
         while let Some(shared) = self.next_call() {
-            send(shared).await;
+            let count = shared.len();
+            let waiting = send(shared, &self.group).await;
+            if let Some(client) = self.client.as_ref().filter(|_| 1 < count) {
+                client.shared.results.gather(&self.group, waiting + count).await;
+            }
         }
     }
 
     fn next_call(&mut self) -> Option<Vec<Queued>> {
         let client = self.client.take()?;
-        let mut guard = client.shared.results.0.lock();
+        let mut guard = client.shared.results.queues.lock();
         let queue = guard.get_mut(&self.group)?;
         // These handlers were cancelled.
         queue.retain(|queued| !queued.outcome.is_closed());
@@ -147,7 +179,7 @@ impl Drop for Sender {
     /// A client can outlive the runtime of this task.
     fn drop(&mut self) {
         if let Some(client) = &self.client {
-            client.shared.results.0.lock().remove(&self.group);
+            client.shared.results.queues.lock().remove(&self.group);
         }
     }
 }
@@ -176,9 +208,9 @@ impl Drop for Part {
     }
 }
 
-/// Makes one call, and tells each result its outcome.
-async fn send(shared: Vec<Queued>) {
-    let Some((client, deadline)) = shared.first().map(|first| (first.client.clone(), first.deadline)) else { return };
+/// Makes one call, and tells each result its outcome. Returns the number of results that have arrived during the call.
+async fn send(shared: Vec<Queued>, group: &Group) -> usize {
+    let Some((client, deadline)) = shared.first().map(|first| (first.client.clone(), first.deadline)) else { return 0 };
     let mut request = pb::BatchRequest { mode: pb::BatchMode::AllOrNothing.into(), ..Default::default() };
     let mut parts = Vec::with_capacity(shared.len());
     for Queued { client, operations, outcome, .. } in shared {
@@ -191,9 +223,10 @@ async fn send(shared: Vec<Queued>) {
         // This does not wait for room, because results for other streams would wait too.
         let call = pin!(client.call_in(lane, &mut request, deadline));
         let all_cancelled = join_all(parts.iter_mut().filter_map(|part| Some(part.outcome.as_mut()?.closed())));
-        let Either::Left((outcome, _)) = select(call, all_cancelled).await else { return };
+        let Either::Left((outcome, _)) = select(call, all_cancelled).await else { return 0 };
         outcome.and_then(pb::BatchRequest::response)
     };
+    let waiting = client.shared.results.waiting(group);
     let is_shared = 1 < parts.len();
     match outcome {
         Ok(pb::BatchResponse { header, results, receipt }) if results.len() == operations => {
@@ -216,4 +249,5 @@ async fn send(shared: Vec<Queued>) {
         }
         Err(error) => parts.iter_mut().for_each(|part| part.tell(Some(Err(error.clone())))),
     }
+    waiting
 }
