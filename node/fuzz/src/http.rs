@@ -20,7 +20,7 @@ pub(crate) fn calls(input: &[u8]) {
             let again = method.request(Format::Protobuf, encoded, Some("key"));
             assert!(
                 again.is_ok() || again.is_err_and(|invalid| invalid.field() == "request"),
-                "the handler can decode it"
+                "it is well formed"
             );
         }
     }

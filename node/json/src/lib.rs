@@ -13,6 +13,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 mod values;
+mod wire;
 mod write;
 
 use std::collections::BTreeMap;
@@ -22,11 +23,14 @@ pub use compact::DEPTH_MAX;
 pub use invalid::Invalid;
 use millstream_proto::v1 as pb;
 use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, ReflectMessage, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, MessageDescriptor};
 use serde_json::value::RawValue;
 pub use values::{id_text, parse_id};
 
 const PACKAGE: &str = "millstream.v1";
+const IDENTITY: &str = "millstream.v1.RequestIdentity";
+/// Each object of the standard form takes some 700 bytes. A batch may have 10,000 operations with 100,000 ids.
+const STANDARD_OBJECTS_MAX: usize = 150_000;
 
 /// The form of a request and of its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,31 +68,41 @@ pub fn methods() -> Result<BTreeMap<String, Method>, String> {
 impl Method {
     /// The request in protobuf. `key` becomes its request key, if the call has one.
     pub fn request(&self, format: Format, body: Bytes, key: Option<&str>) -> Result<Bytes, Invalid> {
-        let mut message = match format {
-            Format::Protobuf if key.is_none() => return Ok(body),
-            Format::Protobuf => DynamicMessage::decode(self.input.clone(), body).map_err(Invalid::new)?,
-            Format::Standard => {
-                let json = compact_json(&body)?;
-                let mut deserializer = serde_json::Deserializer::from_str(json.get());
-                DynamicMessage::deserialize(self.input.clone(), &mut deserializer).map_err(Invalid::of_json)?
-            }
-            Format::Text => read::message(&self.input, &compact_json(&body)?)?,
+        let encoded = match format {
+            Format::Protobuf => body,
+            Format::Standard => read::standard(&self.input, &compact_json(&body, STANDARD_OBJECTS_MAX)?)?.into(),
+            Format::Text => read::message(&self.input, &compact_json(&body, usize::MAX)?)?.into(),
         };
-        if let Some(key) = key {
-            set_request_key(&mut message, key)?;
+        match key {
+            Some(key) => self.with_request_key(encoded, key),
+            None => Ok(encoded),
         }
-        Ok(message.encode_to_vec().into())
+    }
+
+    /// A read has no request key, and needs none.
+    fn with_request_key(&self, request: Bytes, key: &str) -> Result<Bytes, Invalid> {
+        let is_identity =
+            |field: &FieldDescriptor| field.kind().as_message().is_some_and(|it| it.full_name() == IDENTITY);
+        let Some(field) = self.input.fields().find(is_identity) else { return Ok(request) };
+        for part in wire::parts(request.clone()) {
+            if part?.number == field.number() {
+                return Err(Invalid::new("cannot be combined with the header Idempotency-Key").within(field.name()));
+            }
+        }
+        let identity = pb::RequestIdentity { key: key.to_owned(), ..Default::default() };
+        let mut request = Vec::from(request);
+        wire::put_message(field.number(), &identity.encode_to_vec(), &mut request);
+        Ok(request.into())
     }
 
     /// Converts a response from protobuf.
     pub fn response(&self, format: Format, encoded: Bytes) -> Result<Bytes, Invalid> {
-        if format == Format::Protobuf {
-            return Ok(encoded);
-        }
-        let message = DynamicMessage::decode(self.output.clone(), encoded).map_err(Invalid::new)?;
         let json = match format {
-            Format::Text => serde_json::to_vec(&write::AsText(&message)),
-            _ => serde_json::to_vec(&message),
+            Format::Protobuf => return Ok(encoded),
+            Format::Standard => {
+                serde_json::to_vec(&DynamicMessage::decode(self.output.clone(), encoded).map_err(Invalid::new)?)
+            }
+            Format::Text => serde_json::to_vec(&write::AsText(&self.output, encoded)),
         };
         let mut json = json.map_err(Invalid::new)?;
         // A shell's prompt then begins on a new line.
@@ -99,32 +113,19 @@ impl Method {
 
 /// An entry in [`Format::Text`], on one line.
 pub fn entry_as_text(entry: &pb::Entry) -> Result<String, Invalid> {
-    let pairs = entry.fields.iter().map(|field| (field.name.clone(), field.value.clone())).collect();
-    let fields = serde_json::to_string(&fields::AsText(pairs)).map_err(Invalid::new)?;
+    let fields = serde_json::to_string(&fields::AsText(&entry.fields, fields::Owner::Entry)).map_err(Invalid::new)?;
     Ok(format!(r#"{{"id":"{}","fields":{fields}}}"#, id_text(entry.id.unwrap_or_default())))
 }
 
 /// Checks a body, and removes its white space. An empty body is an empty object.
-fn compact_json(body: &[u8]) -> Result<Box<RawValue>, Invalid> {
+fn compact_json(body: &[u8], objects_max: usize) -> Result<Box<RawValue>, Invalid> {
     let (text, _, has_errors) = encoding_rs::UTF_8.decode(body);
     if has_errors {
         return Err(Invalid::new(r#"is not UTF-8; write other bytes as {"$base64": "..."}"#));
     }
-    compact::compact(if text.trim().is_empty() { "{}" } else { &text })
-}
-
-/// A read has no request key, and needs none.
-fn set_request_key(message: &mut DynamicMessage, key: &str) -> Result<(), Invalid> {
-    let is_identity = |descriptor: &MessageDescriptor| descriptor.full_name() == "millstream.v1.RequestIdentity";
-    let identities = message.descriptor().fields().find_map(|field| {
-        let descriptor = field.kind().as_message().filter(|descriptor| is_identity(descriptor))?.clone();
-        Some((field, descriptor))
-    });
-    let Some((field, descriptor)) = identities else { return Ok(()) };
-    if message.has_field(&field) {
-        return Err(Invalid::new("cannot be combined with the header Idempotency-Key").within(field.name()));
+    // Braces in strings count too, but this form has base64 for all values.
+    if objects_max < text.len() && objects_max < text.matches('{').count() {
+        return Err(Invalid::new(format!("has more than {objects_max} objects")));
     }
-    let mut identity = DynamicMessage::new(descriptor);
-    identity.try_set_field_by_name("key", Value::String(key.to_owned())).map_err(Invalid::new)?;
-    message.try_set_field(&field, Value::Message(identity)).map_err(Invalid::new)
+    compact::compact(if text.trim().is_empty() { "{}" } else { &text })
 }

@@ -1,39 +1,43 @@
 //! Reads a message in [`Format::Text`](crate::Format::Text).
 
-use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use prost::Message;
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Value};
 use serde_json::value::RawValue;
 
-use crate::fields;
+use crate::fields::{self, Owner};
 use crate::invalid::Invalid;
 use crate::values::{ENTRY_ID, FIELD, WELL_KNOWN, bytes, list, object, parse_id, string};
+use crate::wire::put_message;
 
-const SET_HASH_FIELDS: &str = "millstream.v1.SetHashFieldsRequest";
-
-/// `json` must be [compact](crate::compact), which limits this recursion.
-pub(crate) fn message(descriptor: &MessageDescriptor, json: &RawValue) -> Result<DynamicMessage, Invalid> {
+/// Returns the encoded message. `json` must be [compact](crate::compact), which limits this recursion.
+pub(crate) fn message(descriptor: &MessageDescriptor, json: &RawValue) -> Result<Vec<u8>, Invalid> {
     if descriptor.full_name() == ENTRY_ID {
-        return dynamic(descriptor, &parse_id(&string(json).unwrap_or_default())?);
+        return Ok(parse_id(&string(json).unwrap_or_default())?.encode_to_vec());
     }
     if descriptor.package_name() == WELL_KNOWN {
-        let mut deserializer = serde_json::Deserializer::from_str(json.get());
-        return DynamicMessage::deserialize(descriptor.clone(), &mut deserializer).map_err(Invalid::of_json);
+        return standard(descriptor, json);
     }
-    let (mut message, mut numbers) = (DynamicMessage::new(descriptor.clone()), BTreeSet::new());
+    let (mut encoded, mut scalars) = (Vec::new(), DynamicMessage::new(descriptor.clone()));
+    let mut given: Vec<FieldDescriptor> = Vec::new();
     for (name, json) in object(json)? {
         let field = descriptor.get_field_by_json_name(&name).or_else(|| descriptor.get_field_by_name(&name));
         let field = field.ok_or_else(|| unknown_property(descriptor).within(&name))?;
-        if !numbers.insert(field.number()) {
-            return Err(Invalid::new("occurs twice").within(&name));
-        }
         if json.get() != "null" {
-            set(&mut message, &field, json).map_err(|error| error.within(&name))?;
+            let read = check_conflicts(&field, &given).and_then(|()| add(&field, json, &mut encoded, &mut scalars));
+            read.map_err(|error| error.within(&name))?;
+            given.push(field);
         }
     }
-    Ok(message)
+    scalars.encode(&mut encoded).map_err(Invalid::new)?;
+    Ok(encoded)
+}
+
+/// Reads protobuf's standard JSON.
+pub(crate) fn standard(descriptor: &MessageDescriptor, json: &RawValue) -> Result<Vec<u8>, Invalid> {
+    let mut deserializer = serde_json::Deserializer::from_str(json.get());
+    Ok(DynamicMessage::deserialize(descriptor.clone(), &mut deserializer).map_err(Invalid::of_json)?.encode_to_vec())
 }
 
 fn unknown_property(descriptor: &MessageDescriptor) -> Invalid {
@@ -41,24 +45,39 @@ fn unknown_property(descriptor: &MessageDescriptor) -> Invalid {
     Invalid::new(format!("is unknown; {} has: {}", descriptor.name(), names.join(", ")))
 }
 
-fn set(message: &mut DynamicMessage, field: &FieldDescriptor, json: &RawValue) -> Result<(), Invalid> {
-    if let Some(oneof) = field.containing_oneof()
-        && let Some(other) = oneof.fields().find(|other| message.has_field(other))
-    {
-        return Err(Invalid::new(format!("cannot be combined with {}", other.json_name())));
+fn check_conflicts(field: &FieldDescriptor, given: &[FieldDescriptor]) -> Result<(), Invalid> {
+    if given.contains(field) {
+        return Err(Invalid::new("occurs twice"));
     }
+    let rival = field.containing_oneof().and_then(|oneof| oneof.fields().find(|other| given.contains(other)));
+    rival.map_or(Ok(()), |other| Err(Invalid::new(format!("cannot be combined with {}", other.json_name()))))
+}
+
+/// Adds messages to `encoded`, and other values to `scalars`.
+fn add(
+    field: &FieldDescriptor,
+    json: &RawValue,
+    encoded: &mut Vec<u8>,
+    scalars: &mut DynamicMessage,
+) -> Result<(), Invalid> {
     let kind = field.kind();
+    let mut put = |message: Vec<u8>| put_message(field.number(), &message, encoded);
     let value = match kind.as_message() {
         Some(pair) if field.is_map() => map(pair, json)?,
-        Some(descriptor) if field.is_list() && descriptor.full_name() == FIELD => {
-            let fields = fields::read(json, field.parent_message().full_name() == SET_HASH_FIELDS)?;
-            let converted = fields.iter().map(|field| dynamic(descriptor, field).map(Value::Message));
-            Value::List(converted.collect::<Result<_, _>>()?)
+        Some(descriptor) => {
+            if !field.is_list() {
+                put(message(descriptor, json)?);
+            } else if descriptor.full_name() == FIELD {
+                fields::read(json, Owner::of(field))?.iter().for_each(|field| put(field.encode_to_vec()));
+            } else {
+                list(json, |json| message(descriptor, json).map(&mut put))?;
+            }
+            return Ok(());
         }
-        _ if field.is_list() => Value::List(list(json, |json| single(&kind, json))?),
-        _ => single(&kind, json)?,
+        None if field.is_list() => Value::List(list(json, |json| single(&kind, json))?),
+        None => single(&kind, json)?,
     };
-    message.try_set_field(field, value).map_err(Invalid::new)
+    scalars.try_set_field(field, value).map_err(Invalid::new)
 }
 
 fn map(pair: &MessageDescriptor, json: &RawValue) -> Result<Value, Invalid> {
@@ -74,7 +93,9 @@ fn map(pair: &MessageDescriptor, json: &RawValue) -> Result<Value, Invalid> {
 
 fn single(kind: &Kind, json: &RawValue) -> Result<Value, Invalid> {
     Ok(match kind {
-        Kind::Message(descriptor) => Value::Message(message(descriptor, json)?),
+        Kind::Message(descriptor) => Value::Message(
+            DynamicMessage::decode(descriptor.clone(), &message(descriptor, json)?[..]).map_err(Invalid::new)?,
+        ),
         Kind::Enum(descriptor) => Value::EnumNumber(enum_number(descriptor, json)?),
         Kind::String => Value::String(string(json)?),
         Kind::Bytes => Value::Bytes(bytes(json)?),
@@ -102,10 +123,4 @@ fn enum_number(descriptor: &EnumDescriptor, json: &RawValue) -> Result<i32, Inva
         let names: Vec<String> = descriptor.values().map(|value| value.name().to_owned()).collect();
         Invalid::new(format!("must be one of: {}", names.join(", ")))
     })
-}
-
-fn dynamic(descriptor: &MessageDescriptor, message: &impl Message) -> Result<DynamicMessage, Invalid> {
-    let mut dynamic = DynamicMessage::new(descriptor.clone());
-    dynamic.transcode_from(message).map_err(Invalid::new)?;
-    Ok(dynamic)
 }

@@ -50,9 +50,22 @@ fn an_object_is_stored_as_the_libraries_store_it() {
 }
 
 #[test]
-fn a_null_replaces_the_value_in_a_hash() {
-    let request: pb::SetHashFieldsRequest = request("SetHashFields", r#"{"fields": {"note": null}}"#);
-    assert_eq!(request.fields, fields(&[(b"note", b"null"), (b"json-fields", br#"["note"]"#)]));
+fn a_hash_has_only_strings() {
+    let request: pb::SetHashFieldsRequest = request("SetHashFields", r#"{"fields": {"a": "1"}}"#);
+    assert_eq!(request.fields, fields(&[(b"a", b"1")]));
+    assert!(refusal("SetHashFields", r#"{"fields": {"a": 1}}"#).starts_with("fields.a: must be a string"));
+    let fields = fields(&[(b"a", b"1"), (b"json-fields", br#"["a","deleted"]"#)]);
+    let response = pb::GetHashFieldsResponse { fields, ..Default::default() }.encode_to_vec();
+    let json = method("GetHashFields").response(Format::Text, response.into()).unwrap();
+    assert!(json.starts_with(br#"{"fields":{"a":"1","json-fields":"[\"a\",\"deleted\"]"}"#), "{json:?}");
+}
+
+#[test]
+fn the_standard_form_has_a_limit_of_objects() {
+    let convert =
+        |ids| method("Ack").request(Format::Standard, format!(r#"{{"ids":[{}{{}}]}}"#, "{},".repeat(ids)).into(), None);
+    assert_eq!(convert(9).unwrap().len(), 20);
+    assert_eq!(convert(STANDARD_OBJECTS_MAX).unwrap_err().problem, "has more than 150000 objects");
 }
 
 #[test]

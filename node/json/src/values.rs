@@ -55,7 +55,10 @@ impl<'a> Visitor<'a> for Properties<'a> {
 }
 
 /// Converts each element of a list.
-pub(crate) fn list<T>(json: &RawValue, convert: impl Fn(&RawValue) -> Result<T, Invalid>) -> Result<Vec<T>, Invalid> {
+pub(crate) fn list<T>(
+    json: &RawValue,
+    mut convert: impl FnMut(&RawValue) -> Result<T, Invalid>,
+) -> Result<Vec<T>, Invalid> {
     let elements: Vec<&RawValue> = serde_json::from_str(json.get()).map_err(|_| Invalid::new("must be a list"))?;
     elements.into_iter().enumerate().map(|(index, json)| convert(json).map_err(|error| error.at(index))).collect()
 }

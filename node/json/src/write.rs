@@ -2,29 +2,76 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use millstream_proto::v1 as pb;
 use millstream_text::escape::bytes_as_json;
-use prost_reflect::{DynamicMessage, Kind, MapKey, ReflectMessage, Value};
+use prost::Message;
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value};
 use serde::ser::{Error, SerializeMap};
 use serde::{Serialize, Serializer};
 
-use crate::fields;
+use crate::fields::{self, Owner};
+use crate::invalid::Invalid;
 use crate::values::{ENTRY_ID, FIELD, WELL_KNOWN, id_text};
+use crate::wire::parts;
 
-pub(crate) struct AsText<'a>(pub(crate) &'a DynamicMessage);
+/// An encoded message.
+pub(crate) struct AsText<'a>(pub(crate) &'a MessageDescriptor, pub(crate) Bytes);
+
+impl AsText<'_> {
+    /// The encoded messages within this one by the numbers of their fields, and the other fields.
+    fn split(&self) -> Result<(BTreeMap<u32, Vec<Bytes>>, DynamicMessage), Invalid> {
+        let mut messages: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
+        let mut scalars = DynamicMessage::new(self.0.clone());
+        for part in parts(self.1.clone()) {
+            let part = part?;
+            if self.0.get_field(part.number).is_some_and(|field| message_type(&field).is_some()) {
+                messages.entry(part.number).or_default().push(part.content()?);
+            } else {
+                scalars.merge(part.encoded).map_err(Invalid::new)?;
+            }
+        }
+        Ok((messages, scalars))
+    }
+}
+
+fn message_type(field: &FieldDescriptor) -> Option<MessageDescriptor> {
+    field.kind().as_message().filter(|_| !field.is_map()).cloned()
+}
 
 impl Serialize for AsText<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (message, descriptor) = (self.0, self.0.descriptor());
+        let Self(descriptor, encoded) = self;
         if descriptor.full_name() == ENTRY_ID {
-            return serializer.serialize_str(&id_text(message.transcode_to().map_err(S::Error::custom)?));
+            return serializer.serialize_str(&id_text(pb::EntryId::decode(&encoded[..]).map_err(S::Error::custom)?));
         }
         if descriptor.package_name() == WELL_KNOWN {
-            return message.serialize(serializer);
+            return DynamicMessage::decode((*descriptor).clone(), &encoded[..])
+                .map_err(S::Error::custom)?
+                .serialize(serializer);
         }
+        let (mut messages, scalars) = self.split().map_err(|invalid| S::Error::custom(invalid.problem))?;
         let mut object = serializer.serialize_map(None)?;
-        for field in descriptor.fields().filter(|field| !field.supports_presence() || message.has_field(field)) {
-            object.serialize_entry(field.json_name(), &Typed(&field.kind(), &message.get_field(&field)))?;
+        for field in descriptor.fields() {
+            let (name, mut elements) = (field.json_name(), messages.remove(&field.number()).unwrap_or_default());
+            match message_type(&field) {
+                Some(kind) if field.is_list() && kind.full_name() == FIELD => {
+                    let fields = elements.into_iter().map(pb::Field::decode).collect::<Result<Vec<_>, _>>();
+                    object.serialize_entry(
+                        name,
+                        &fields::AsText(&fields.map_err(S::Error::custom)?, Owner::of(&field)),
+                    )?;
+                }
+                Some(kind) if field.is_list() => {
+                    let elements: Vec<AsText> = elements.into_iter().map(|encoded| AsText(&kind, encoded)).collect();
+                    object.serialize_entry(name, &elements)?;
+                }
+                Some(kind) => {
+                    elements.pop().map_or(Ok(()), |encoded| object.serialize_entry(name, &AsText(&kind, encoded)))?
+                }
+                None if field.supports_presence() && !scalars.has_field(&field) => {}
+                None => object.serialize_entry(name, &Typed(&field.kind(), &scalars.get_field(&field)))?,
+            }
         }
         object.end()
     }
@@ -37,11 +84,8 @@ impl Serialize for Typed<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(kind, value) = *self;
         match value {
-            Value::Message(message) => AsText(message).serialize(serializer),
-            Value::List(values) if kind.as_message().is_some_and(|it| it.full_name() == FIELD) => {
-                let fields = values.iter().filter_map(Value::as_message).map(DynamicMessage::transcode_to::<pb::Field>);
-                let pairs = fields.map(|field| field.map(|field| (field.name, field.value)));
-                fields::AsText(pairs.collect::<Result<_, _>>().map_err(S::Error::custom)?).serialize(serializer)
+            Value::Message(message) => {
+                AsText(&message.descriptor(), message.encode_to_vec().into()).serialize(serializer)
             }
             Value::List(values) => serializer.collect_seq(values.iter().map(|value| Typed(kind, value))),
             Value::Map(values) => {
