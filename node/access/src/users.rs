@@ -272,6 +272,11 @@ impl Users {
         Self::after(previous, state.users_changed_at(), state.users().cloned())
     }
 
+    /// Returns true if a client can log in as some user without a password.
+    pub fn has_open_user(&self) -> bool {
+        self.accounts.values().any(|account| account.is_open())
+    }
+
     /// The users of a snapshot, which may be any number of changes after `previous`.
     pub fn of_snapshot(state: &State, previous: &Users) -> Self {
         Self { seen_since: state.users_changed_at(), ..Self::of(state, Some(previous)) }

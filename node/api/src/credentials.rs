@@ -152,7 +152,7 @@ fn authenticated(service: &Service, header: &HeaderValue, connection: &Connectio
 }
 
 /// User and password.
-fn parse(header: &HeaderValue) -> Option<(String, Vec<u8>)> {
+pub(super) fn parse(header: &HeaderValue) -> Option<(String, Vec<u8>)> {
     let (scheme, encoded) = header.to_str().ok()?.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {
         return None;

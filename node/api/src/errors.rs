@@ -112,6 +112,11 @@ impl ApiError {
         Self::new(ErrorReason::NotReady, message).with("cluster", value)
     }
 
+    /// The request needs a finished upgrade, and its sender should repeat it.
+    pub(crate) fn until_upgrade(what: &str) -> Self {
+        Self::new(ErrorReason::NotReady, format!("{what} needs a finished upgrade; see `millstream cluster health`"))
+    }
+
     /// The cluster is new, and has not looked into its archive yet.
     pub(crate) fn start_not_checked() -> Self {
         let message = "this new cluster serves no clients until it has looked for an earlier one in its archive; if that \

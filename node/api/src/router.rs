@@ -189,7 +189,8 @@ impl Router {
             });
             grpc.unary(handler, request).await
         });
-        let failed = |_| Status::internal("the call has failed because of a fault of the program").into_http();
+        let failed =
+            |_| Status::from(ApiError::stopped("the call has failed because of a fault of the program")).into_http();
         Box::pin(compute_pool.run(response).map(move |response| Ok(response.unwrap_or_else(failed))))
     }
 

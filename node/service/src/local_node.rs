@@ -33,6 +33,11 @@ impl<'a> LocalNode<'a> {
         self.0.replica.watch()
     }
 
+    /// Whether the commands that are new in this version may be proposed.
+    pub fn is_upgrade_finished(self) -> bool {
+        self.0.replica.members().is_upgrade_finished()
+    }
+
     pub fn users(self) -> Arc<Users> {
         self.0.replica.reads().users()
     }

@@ -36,16 +36,18 @@ fn they_last_for_three_days_and_across_a_restart() {
 }
 
 #[test]
-fn the_settings_of_the_stream_neither_evict_nor_discard_them() {
+fn the_settings_of_the_stream_do_not_evict_them_but_a_change_discards_them() {
     let mut jobs = Jobs::new("NONE");
     jobs.run("XCFGSET s IDMP-MAXSIZE 2");
     assert_eq!(deliver(&mut jobs, 0..5), 5);
-    jobs.run("XCFGSET s IDMP-DURATION 1");
     assert_eq!(deliver(&mut jobs, 0..5), 5);
+    jobs.run("XCFGSET s IDMP-DURATION 1");
+    assert_eq!(deliver(&mut jobs, 0..5), 10);
 }
 
 #[test]
 fn they_wait_for_the_end_of_the_upgrade() {
     assert!(webhook(0).needs_newest_level());
+    assert!(redis_command(0, "XIDMPRECORD s \0webhooks 0 1-0").needs_newest_level());
     assert!(!redis_command(0, "XADD s IDMP webhooks 0 * f v").needs_newest_level());
 }

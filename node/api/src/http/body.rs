@@ -12,13 +12,13 @@ use millstream_node_world::leave_runtime;
 use tonic::Code;
 use tonic::body::Body;
 
-use super::failure::Failure;
+use super::failure::{BODY, Failure};
 use crate::errors::{ApiError, Result};
 
 /// The largest request takes about half of this on a link of 1 Mbit/s.
 const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 /// A larger message is converted off the runtime.
-const LARGE_BYTES: usize = 256 << 10;
+const LARGE_BYTES: usize = 32 << 10;
 
 /// The node would store a compressed body, or take it for wrong JSON.
 pub(super) fn refuse_compression(headers: &HeaderMap) -> std::result::Result<(), Failure> {
@@ -31,15 +31,15 @@ pub(super) fn refuse_compression(headers: &HeaderMap) -> std::result::Result<(),
 
 /// Refuses a body that announces more than `bytes_max` without reading it.
 pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes> {
-    let too_large = || ApiError::too_large("body", bytes_max as u64, "bytes");
+    let too_large = || ApiError::too_large(BODY, bytes_max as u64, "bytes");
     if (bytes_max as u64) < body.size_hint().lower() {
         return Err(too_large());
     }
     let bytes = match tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, bytes_max).collect()).await {
         Ok(Ok(collected)) => collected.to_bytes(),
         Ok(Err(error)) if error.is::<LengthLimitError>() => return Err(too_large()),
-        Ok(Err(_)) => return Err(ApiError::invalid("body", "is incomplete")),
-        Err(_) => return Err(ApiError::invalid("body", format!("has not arrived within {BODY_TIME_MAX:?}"))),
+        Ok(Err(_)) => return Err(ApiError::invalid(BODY, "is incomplete")),
+        Err(_) => return Err(ApiError::invalid(BODY, format!("has not arrived within {BODY_TIME_MAX:?}"))),
     };
     if LARGE_BYTES < bytes.len() {
         leave_runtime().await;

@@ -19,6 +19,9 @@ use tonic_types::StatusExt;
 
 use crate::errors::ApiError;
 
+/// The field in an error for a body that is too large or has not arrived.
+pub(super) const BODY: &str = "the request body";
+
 #[derive(Debug)]
 pub(super) struct Failure {
     status: Status,
@@ -57,7 +60,20 @@ impl Failure {
 
     /// The same call can succeed later, or at another node.
     pub(super) fn is_temporary(&self) -> bool {
-        self.traits().is_some_and(|traits| traits.retryable)
+        let is_indexing =
+            self.status.get_details_error_info().is_some_and(|info| info.metadata.contains_key("indexed"));
+        is_indexing || self.traits().is_some_and(|traits| traits.retryable)
+    }
+
+    fn http_status(&self) -> StatusCode {
+        let of_body =
+            self.status.get_details_error_info().filter(|info| info.metadata.get("field").is_some_and(|it| it == BODY));
+        match of_body {
+            Some(info) if info.reason == "LIMIT_EXCEEDED" => StatusCode::PAYLOAD_TOO_LARGE,
+            // Senders of webhooks repeat a delivery after this status.
+            Some(_) => StatusCode::REQUEST_TIMEOUT,
+            None => self.http_status.unwrap_or(name_and_status(self.code()).1),
+        }
     }
 
     /// After a lost leader, gRPC has the code `Unavailable` for its own retries. Here, that would promise a refusal.
@@ -83,7 +99,7 @@ impl Failure {
         let detail = |any: &prost_types::Any| json!({ "type": any.type_url.rsplit('/').next(), "value": STANDARD_NO_PAD.encode(&any.value) });
         json["details"] = details.iter().map(detail).collect();
         let mut response = Response::new(Body::new(Full::new(Bytes::from(format!("{json}\n")))));
-        *response.status_mut() = self.http_status.unwrap_or(name_and_status(self.code()).1);
+        *response.status_mut() = self.http_status();
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         if self.traits().is_some_and(|traits| traits.retryable && traits.no_side_effects) {

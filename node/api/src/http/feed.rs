@@ -63,7 +63,9 @@ pub(super) fn follow(
 ) -> Result<Answer, Failure> {
     let [after, key] = url.parameters(["after", "key"])?;
     // A browser repeats its URL, so the header is newer.
-    let after = match headers.get("last-event-id").filter(|id| !id.is_empty()) {
+    let last_event_id = headers.get("last-event-id").filter(|id| !id.is_empty());
+    let is_resumed = last_event_id.is_some();
+    let after = match last_event_id {
         Some(id) => Some(read_id("Last-Event-ID", id.as_bytes())?),
         None => after.map(|id| read_id("after", &id)).transpose()?,
     };
@@ -79,7 +81,7 @@ pub(super) fn follow(
         trimmed: pb::EntryId::default(),
     };
     Ok(Box::pin(async move {
-        match feed.begin(after).await {
+        match feed.begin(after, is_resumed).await {
             Ok(()) => Ok(feed.into_response()),
             // An EventSource gives up for good at any other status, although an election ends within a second.
             Err(failure) if is_event_source && failure.is_temporary() => {
@@ -105,11 +107,11 @@ fn problem(failure: &Failure) -> String {
 
 impl Feed {
     /// Finds the position, and makes each kind of call once, so that a refusal becomes the status of the response.
-    async fn begin(&mut self, after: Option<pb::EntryId>) -> Result<(), Failure> {
+    async fn begin(&mut self, after: Option<pb::EntryId>, is_resumed: bool) -> Result<(), Failure> {
         let found = self.read(after.map_or(Position::NewEntries(true), Position::After), first_entry()).await?;
         self.position = after.or(found.next_after).unwrap_or_default();
         // A reader that begins with the first entry, or now, has missed nothing.
-        if after.is_none_or(|id| id == pb::EntryId::default()) {
+        if !is_resumed && after.is_none_or(|id| id == pb::EntryId::default()) {
             self.trimmed = found.trimmed_id.unwrap_or_default();
         }
         if let Some(key) = self.key.clone() {

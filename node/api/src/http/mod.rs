@@ -84,9 +84,9 @@ impl Routes {
     /// Any page that a developer opens could otherwise reach a node on loopback through the browser.
     fn check_site(&self, request: &Request<Body>) -> Result<(), Failure> {
         // A page that has pointed its own name at this node gains nothing if it needs a password.
-        if self.sites.own_host(request).is_none() && self.service.accounts().anonymous().is_ok() {
-            let problem = "this node needs no password, so it accepts only the host names that it knows; use an IP address, or \
-                           add the name with --console-host";
+        if self.sites.own_host(request).is_none() && self.service.node().users().has_open_user() {
+            let problem = "a user of this node needs no password, so it accepts only the host names that it knows; use an IP \
+                           address, or add the name with --console-host";
             return Err(Failure::of_http(StatusCode::MISDIRECTED_REQUEST, Code::PermissionDenied, problem));
         }
         if Sites::is_from_other_site(request) {

@@ -17,6 +17,7 @@ use super::body;
 use super::calls::{Answer, Calls, IDEMPOTENCY_KEY, JSON, response};
 use super::failure::Failure;
 use super::url::Url;
+use crate::credentials;
 use crate::errors::{ApiError, Result};
 
 const APPEND: &str = "/millstream.v1.StreamService/Append";
@@ -42,8 +43,12 @@ pub(super) fn store(
         idempotency: idempotency(&head.headers, key_name)?,
         ..Default::default()
     };
+    let must_wait = append.idempotency.is_some() && !service.node().is_upgrade_finished();
     let bytes_max = service.limits.entry_bytes_max;
     let reply = calls.call(connection, Uri::from_static(APPEND), None, async move {
+        if must_wait {
+            return Err(ApiError::until_upgrade("a webhook with an idempotency key").into());
+        }
         append.fields.insert(0, pb::Field { name: BODY.into(), value: body::read(content, bytes_max).await? });
         Ok(append.encode_to_vec().into())
     });
@@ -80,7 +85,10 @@ fn idempotency(headers: &HeaderMap, key_name: Option<Bytes>) -> Result<Option<pb
     };
     let key = headers.get(&name).filter(|key| !key.is_empty());
     let missing = || ApiError::invalid(IDEMPOTENCY_HEADER, format!("the request has no value for the header {name}"));
-    let key = Bytes::copy_from_slice(key.ok_or_else(missing)?.as_bytes());
+    // Two senders may count their deliveries alike. Neither name can contain a colon.
+    let login = headers.get(AUTHORIZATION).and_then(credentials::parse);
+    let user = login.map_or_else(|| "default".to_owned(), |(user, _)| user);
+    let key = Bytes::from([user.as_bytes(), name.as_ref(), key.ok_or_else(missing)?.as_bytes()].join(&b':'));
     let producer_id = Bytes::copy_from_slice(ProducerId::WEBHOOKS.as_bytes());
     Ok(Some(pb::Idempotency { producer_id, key_choice: Some(pb::idempotency::KeyChoice::Key(key)) }))
 }

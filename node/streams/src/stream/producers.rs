@@ -193,9 +193,11 @@ impl Producers {
         expired
     }
 
-    /// Removes the keys to which the settings of the stream apply. The counters are kept.
+    /// Removes all keys. The counters are kept.
     pub(crate) fn clear(&mut self) {
-        self.expire(Lifetime::Configured, u64::MAX, u64::MAX);
+        while let Some((&number, _)) = self.records.first_key_value() {
+            self.remove(number);
+        }
     }
 
     /// False if the producer already has the key.

@@ -49,7 +49,7 @@ async fn a_trim_is_reported_once_unless_the_feed_begins_with_the_first_entry() {
     append(&node, 1..=5).await;
     trim_before(&node, "4-0").await;
     assert_eq!(Feed::open(&node, "/streams/s?after=0-0", &[]).await.ids(2).await, ids(4..=5));
-    let mut behind = Feed::open(&node, "/streams/s?after=1-0", &[]).await;
+    let mut behind = Feed::open(&node, "/streams/s", &[("last-event-id", "0-0")]).await;
     behind.next().await;
     assert_eq!(behind.next().await.unwrap(), "event: trimmed\ndata: {\"trimmedId\":\"3-0\"}");
     assert_eq!(behind.ids(2).await, ids(4..=5));

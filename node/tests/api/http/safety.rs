@@ -77,6 +77,8 @@ async fn every_route_needs_a_login_and_a_permission() {
     }
     let behind_proxy = [("authorization", &*admin), ("host", "hooks.example")];
     assert_eq!(send(&node, "POST /streams/s", &behind_proxy, "a").await.status, 200);
+    set_user(&node, "open", "on nopass ~* +@all").await;
+    assert_eq!(send(&node, "POST /streams/s", &behind_proxy, "a").await.status, 421);
     assert!(announce(&node, APPEND, 1_000).await.starts_with("HTTP/1.1 401"), "it does not wait for the body");
 }
 
@@ -99,7 +101,7 @@ async fn a_body_that_is_too_large_is_refused_before_it_arrives() {
     for (path, limit) in [(APPEND, 4 << 20), ("/streams/s", 1 << 20)] {
         let response = announce(&node, path, limit + 1).await;
         assert!(
-            response.starts_with("HTTP/1.1 400") && response.contains(&format!("limit of {limit} bytes")),
+            response.starts_with("HTTP/1.1 413") && response.contains(&format!("limit of {limit} bytes")),
             "{response}"
         );
     }

@@ -24,6 +24,8 @@ async fn the_usual_header_needs_no_parameter() {
         assert_eq!(send(&node, "POST /streams/s", headers, "a").await.status, 200);
     }
     assert_eq!(node.clients.ids("s").await.len(), 3);
+    let of_other_sender = send(&node, "POST /streams/s?idempotency-header=x-id", &[("x-id", "1")], "b").await;
+    assert_eq!(of_other_sender.json["duplicate"], false);
 }
 
 #[tokio::test]

@@ -423,7 +423,10 @@ impl Command {
     pub fn needs_newest_level(&self) -> bool {
         let is_sparing = |retention: Retention| retention.references == References::Spare;
         self.operations().any(|operation| match operation {
-            Command::Append(append) => append.idempotency.as_ref().is_some_and(|it| it.producer.is_of_webhooks()),
+            Command::Append(Append { idempotency, .. }) | Command::ScheduleEntry(ScheduleEntry { idempotency, .. }) => {
+                idempotency.as_ref().is_some_and(|it| it.producer.is_of_webhooks())
+            }
+            Command::RecordIdempotency(record) => record.producer.is_of_webhooks(),
             Command::SetRecurring(set) => set.declarer.is_some(),
             Command::CreateCluster(_) | Command::DeclareQueue(_) => true,
             Command::SetPolicy(set) => set.needs_newest_level(),
