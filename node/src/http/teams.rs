@@ -29,7 +29,7 @@ impl UserMetrics {
         let users = self.choose(all);
         let rows = |value: fn(&UserUsage) -> Value| users.iter().map(move |it| ([("user", &*it.user)], value(it)));
         [
-            Family::gauge("user_connections", "Connections of a user, over both protocols")
+            Family::gauge("user_connections", "Connections of a user, over all protocols")
                 .rows(rows(|it| Value::Gauge(it.connections as f64))),
             Family::counter("user_calls", "Redis commands and gRPC calls of a user")
                 .rows(rows(|it| Value::Count(it.calls))),
