@@ -9,8 +9,6 @@ import importlib
 import os
 import sys
 import weakref
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import grpc
 
@@ -37,6 +35,20 @@ def needs_grpc_threads() -> bool:
     return _FORKS_DURING_CALLS or uses_gevent()
 
 
+class _Calling:
+    """Marks the time in which a call is in progress. It is a class, because `contextmanager` is slow."""
+
+    def __init__(self) -> None:
+        # One item for each call. Unlike a number, a list can be changed atomically.
+        self.calls: list[None] = []
+
+    def __enter__(self) -> None:
+        self.calls.append(None)
+
+    def __exit__(self, *exception: object) -> None:
+        self.calls.pop()
+
+
 class Process:
     """What all clients of one process do with grpcio."""
 
@@ -45,13 +57,13 @@ class Process:
         self._obstacle = obstacle
         self._has_connected = self._is_prepared_for_gevent = False
         self._channels: weakref.WeakSet[grpc.Channel] = weakref.WeakSet()
-        self._calls: set[object] = set()
+        self.calling = _Calling()
 
     def child(self) -> "Process":
         """Returns the state for a process that has inherited this one."""
         if self._has_connected and _FORK_SUPPORT in ("0", "false", "no"):
             return Process("after a connection, and GRPC_ENABLE_FORK_SUPPORT is off")
-        if self._calls and not _FORKS_DURING_CALLS:
+        if self.calling.calls and not _FORKS_DURING_CALLS:
             return Process("during a call or while a consumer ran, and GRPC_ENABLE_FORK_SUPPORT is not 1")
         return Process(self._obstacle)
 
@@ -70,16 +82,6 @@ class Process:
 
     def add_channel(self, channel: grpc.Channel) -> None:
         self._channels.add(channel)
-
-    @contextmanager
-    def calling(self) -> Iterator[None]:
-        """Marks the time in which a call is in progress."""
-        call = object()
-        self._calls.add(call)
-        try:
-            yield
-        finally:
-            self._calls.discard(call)
 
 
 _process = Process()

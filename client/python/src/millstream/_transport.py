@@ -134,14 +134,18 @@ class _ThreadAttempt:
         await self._job.block(self._read, self.call.cancel)
 
     def _read(self) -> None:
+        call = self.call
         with suppress(grpc.RpcError):
-            for response in self.call:
-                self._response = response
-        # grpcio frees a call only after all its events, and has no public way to read those that follow a cancellation.
-        with suppress(AttributeError):
-            while self.call._state.due:
-                self.call._consume_next_event()
-        self._watch.ended(self.call)
+            self._response = next(call, b"")
+        try:
+            # grpcio frees a call only after all its events, and has no public way to read those that follow a cancellation.
+            # This also gets the status without asking for a second response.
+            while call._state.due:
+                call._consume_next_event()
+        except AttributeError:
+            with suppress(grpc.RpcError):
+                next(call, None)
+        self._watch.ended(call)
 
     def response(self) -> bytes:
         return self._response
@@ -161,7 +165,7 @@ class Stream:
         threading.Thread(target=self._read, args=[loop], name="millstream-stream", daemon=True).start()
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
-        with current_process().calling(), suppress(grpc.RpcError):
+        with current_process().calling, suppress(grpc.RpcError):
             for number, response in enumerate(self._call):
                 if number == 0:
                     self._watch.heard(self._call)
@@ -333,7 +337,7 @@ class Transport:
             else:
                 overdue = loop.call_later(TICK_SECONDS, on_time_limit)
 
-        with self._process.calling():
+        with self._process.calling:
             connection.watch.begin(loop)
             try:
                 arguments = connection, path, request, limit, metadata
@@ -346,14 +350,17 @@ class Transport:
                 overdue = loop.call_later(timeout, on_time_limit)
             else:
                 overdue = loop.call_later(timeout + _OVERDUE_SECONDS, attempt.stop_waiting)
+            has_ended = False
             try:
                 await attempt.wait()
+                has_ended = call.done()
                 # Closing a channel waits for its calls, so one whose call did not end is left open.
-                if not call.done() and self._connections.get(address) is connection:
+                if not has_ended and self._connections.get(address) is connection:
                     keep(self._connections.pop(address))
             finally:
                 overdue.cancel()
-                call.cancel()
+                if not has_ended:
+                    call.cancel()
                 connection.watch.end()
         if call.code() is not grpc.StatusCode.OK:
             raise self._failure(connection, metadata, call)
