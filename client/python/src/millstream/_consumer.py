@@ -531,6 +531,9 @@ class AsyncConsumer:
     async def _handle(self, delivery: Delivery) -> None:
         task, timer = asyncio.current_task(self._loop), None
         assert task is not None
+        if task not in self._running:
+            # An eager task factory starts this before `_start_handlers` has the task.
+            await asyncio.sleep(0)
         if self._handler_timeout is not None:
             timer = self._loop.call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
         try:

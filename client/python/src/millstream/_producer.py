@@ -272,6 +272,9 @@ class AsyncProducer:
 
     async def _send_all(self) -> None:
         """Sends one batch at a time. A session does not order concurrent calls, so a retry or a full stream would mix them."""
+        if self._sender is not asyncio.current_task():
+            # An eager task factory starts this within `_start_sender`, whose caller would miss its progress.
+            await asyncio.sleep(0)
         limit, delays, has_warned = BATCH_ENTRIES_MAX, pauses(), False
         while self._queue:
             batch, before = self._next_batch(limit), self._finished
