@@ -1,5 +1,6 @@
 """The blocking interface. It runs the asyncio classes in background threads, and can be used from several threads."""
 
+import asyncio
 import functools
 import inspect
 import os
@@ -204,9 +205,19 @@ class Consumer:
                 raise TypeError("the handler returned a coroutine; use AsyncConsumer")
             return result
 
+        def handle_several(delivery: Delivery, take_next: Callable[[], Delivery | None]) -> object:
+            # The way to the loop and back costs several times as much as a fast handler.
+            while (result := handle(delivery)) is None and (following := self._workers.if_idle(take_next)) is not None:
+                delivery = following
+            return result
+
         def run_in_thread(delivery: Delivery) -> Awaitable[object]:
-            job, tracing = functools.partial(handle, delivery), client._inner._tracing
-            return self._workers.run(job if tracing is None else tracing.bind(job))
+            if (tracing := client._inner._tracing) is not None:
+                # The span belongs to the task, so each entry needs its own.
+                return self._workers.run(tracing.bind(functools.partial(handle, delivery)))
+            task = asyncio.current_task()
+            assert task is not None
+            return self._workers.run(lambda: handle_several(delivery, lambda: self._inner._take_next(task)))
 
         self._workers: Workers
         self._inner = AsyncConsumer(

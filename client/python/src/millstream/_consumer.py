@@ -10,7 +10,7 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from functools import partial
+from dataclasses import dataclass
 
 from . import _convert as convert
 from ._batch import Batch
@@ -48,6 +48,15 @@ def _mark_cancelled(delivery: Delivery) -> None:
 
 def _default_name() -> str:
     return f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}"
+
+
+@dataclass(slots=True)
+class _Place:
+    """What the task of a handler works on. That of a blocking handler can go on to further entries."""
+
+    delivery: Delivery
+    started_at: float
+    time_limit: asyncio.TimerHandle | None = None
 
 
 class AsyncConsumer:
@@ -117,7 +126,7 @@ class AsyncConsumer:
         self._changed = asyncio.Event()
         # With the times of their arrival.
         self._waiting: deque[tuple[Delivery, float]] = deque()
-        self._running: dict[asyncio.Task[None], Delivery] = {}
+        self._running: dict[asyncio.Task[None], _Place] = {}
         # Handlers that were cancelled and have not ended. They take no place, and their results are ignored.
         self._abandoned: set[asyncio.Task[None]] = set()
         # The tokens of deliveries that have failed, until their handlers give up their places.
@@ -245,14 +254,14 @@ class AsyncConsumer:
 
     def _abandon_handlers(self) -> None:
         # Like a settlement, a batch outlasts `grace`.
-        unfinished = [task for task, it in self._running.items() if it.token not in self._storing and not task.done()]
+        unfinished = [task for task, it in self._running.items() if it.delivery.token not in self._storing and not task.done()]
         if unfinished:
             log.warning("%d handlers did not finish; their entries are released", len(unfinished))
         for task in unfinished:
             self._settle(self._abandon(task), Action.RELEASE)
 
     def _abandon(self, task: asyncio.Task[None]) -> Delivery:
-        delivery = self._running.pop(task)
+        delivery = self._running.pop(task).delivery
         self._abandoned.add(task)
         _mark_cancelled(delivery)
         task.cancel()
@@ -427,12 +436,35 @@ class AsyncConsumer:
             delivery, _ = self._waiting.popleft()
             if delivery.token in self._held:
                 self._progress_at = time.monotonic()
-                task = self._loop.create_task(self._handle(delivery) if self._tracing is None else self._handle_in_span(delivery))
-                self._running[task] = delivery
-                task.add_done_callback(partial(self._handler_ended, self._progress_at))
+                place = _Place(delivery, self._progress_at)
+                task = self._loop.create_task(self._handle(place) if self._tracing is None else self._handle_in_span(place))
+                self._running[task] = place
+                task.add_done_callback(self._handler_ended)
             else:
                 # The lease is lost. This only frees the entry's place in the window.
                 self._settle(delivery, Action.RELEASE)
+        self._watch_waiting()
+
+    def _take_next(self, task: asyncio.Task[None]) -> Delivery | None:
+        """Acknowledges the entry of a blocking handler, and gives its place to the next one, which the same thread handles.
+
+        That thread calls this with the turn of the loop. If the result is None, nothing has changed, and the task goes on.
+        """
+        place = self._running.get(task)
+        # The loop is not woken. It notices new timers when it sends the acknowledgements that this one joins.
+        joins_others = isinstance(self._sending, asyncio.TimerHandle) and len(self._unsent) + 1 < len(self._waiting)
+        if place is None or not joins_others or self._waiting[0][0].token not in self._held:
+            return None
+        now = time.monotonic()
+        self._settle(place.delivery, Action.ACK)
+        self._adapt_window(place.delivery, now - place.started_at)
+        place.delivery, _ = self._waiting.popleft()
+        place.started_at = self._progress_at = now
+        self._limit_time(task, place)
+        self._watch_waiting()
+        return place.delivery
+
+    def _watch_waiting(self) -> None:
         if self._stall_check is None and self._waiting:
             self._check_stall()
         if self._wait_check is None:
@@ -493,14 +525,18 @@ class AsyncConsumer:
             self._sent_limit = effective
             self._send(pb.ConsumeRequest(max_entries=effective))
 
-    def _handler_ended(self, started_at: float, task: asyncio.Task[None]) -> None:
-        if (delivery := self._running.pop(task, None)) is None:
+    def _handler_ended(self, task: asyncio.Task[None]) -> None:
+        if (place := self._running.pop(task, None)) is None:
             self._abandoned.discard(task)
         else:
-            self._use_free_place(delivery, time.monotonic() - started_at)
+            self._use_free_place(place.delivery, time.monotonic() - place.started_at)
 
     def _use_free_place(self, delivery: Delivery, handler_seconds: float) -> None:
         self._changed.set()
+        self._adapt_window(delivery, handler_seconds)
+        self._start_handlers()
+
+    def _adapt_window(self, delivery: Delivery, handler_seconds: float) -> None:
         if delivery.token in self._failed:
             # Failures are often fast, and a circuit breaker cannot hold back the entries that a consumer already has.
             self._failed.remove(delivery.token)
@@ -510,7 +546,12 @@ class AsyncConsumer:
             self._window.record(handler_seconds)
         size = self._window.size
         self._resize(size if handler_seconds < STALL_SECONDS else min(size, self._concurrency))
-        self._start_handlers()
+
+    def _limit_time(self, task: asyncio.Task[None], place: _Place) -> None:
+        if place.time_limit is not None:
+            place.time_limit.cancel()
+        if self._handler_timeout is not None:
+            place.time_limit = self._loop.call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
 
     def _time_out(self, task: asyncio.Task[None], limit: float) -> None:
         if task not in self._running:
@@ -523,23 +564,22 @@ class AsyncConsumer:
         self._settle(delivery, Action.FAIL, reason)
         self._use_free_place(delivery, limit)
 
-    async def _handle_in_span(self, delivery: Delivery) -> None:
+    async def _handle_in_span(self, place: _Place) -> None:
         assert self._tracing is not None
-        with self._tracing.process(self._start, delivery):
-            await self._handle(delivery)
+        with self._tracing.process(self._start, place.delivery):
+            await self._handle(place)
 
-    async def _handle(self, delivery: Delivery) -> None:
-        task, timer = asyncio.current_task(self._loop), None
+    async def _handle(self, place: _Place) -> None:
+        task = asyncio.current_task(self._loop)
         assert task is not None
         if task not in self._running:
             # An eager task factory starts this before `_start_handlers` has the task.
             await asyncio.sleep(0)
-        if self._handler_timeout is not None:
-            timer = self._loop.call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
+        self._limit_time(task, place)
         try:
-            result: object = self._handler(delivery)
+            result: object = self._handler(place.delivery)
             if not inspect.isawaitable(result):
-                self._stop_with(blocking_handler(), delivery)
+                self._stop_with(blocking_handler(), place.delivery)
                 return
             result = await result
             if result is not None and is_error(result):
@@ -549,13 +589,14 @@ class AsyncConsumer:
             if self._tracing is not None:
                 self._tracing.fail(error)
             if task in self._running:
-                self._fail(delivery, error)
+                self._fail(place.delivery, error)
             return
         finally:
-            if timer is not None:
-                timer.cancel()
+            if place.time_limit is not None:
+                place.time_limit.cancel()
         if task not in self._running:
             return
+        delivery = place.delivery
         if result is not None and (problem := problem_of(result)):
             self._stop_with(invalid("handler", problem), delivery)
         elif isinstance(result, Batch):

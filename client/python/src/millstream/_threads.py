@@ -28,6 +28,7 @@ class BackgroundLoop(asyncio.SelectorEventLoop):
 
     def __init__(self, process_id: int) -> None:
         self.turn = turn = threading.Lock()
+        self._process_id = process_id
 
         # gevent replaces the base class, perhaps after this module was imported.
         class Selector(selectors.DefaultSelector):
@@ -43,6 +44,16 @@ class BackgroundLoop(asyncio.SelectorEventLoop):
         super().__init__(Selector())
         # The debug mode refuses other threads.
         self.set_debug(False)
+
+    def take_turn_if_idle(self) -> bool:
+        """Takes `turn` only if no callback waits, so that the caller overtakes nothing that was reported to the loop."""
+        # The child of a fork must not do the work of its parent. A greenlet that never waits would keep the loop from running.
+        if os.getpid() != self._process_id or uses_gevent() or not self.turn.acquire(blocking=False):
+            return False
+        if self._ready:  # type: ignore[attr-defined]  # asyncio has no public way to ask.
+            self.turn.release()
+            return False
+        return True
 
 
 # The key is the process id, because the child of a fork does not inherit the thread.
@@ -119,7 +130,7 @@ class Workers:
     """
 
     def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
+        self._loop = background_loop()
         self._jobs: deque[tuple[Callable[[], object], _Outcome]] = deque()
         # With what the function has returned, and what it has raised.
         self._ended: deque[tuple[_Outcome, object, BaseException | None]] = deque()
@@ -139,6 +150,16 @@ class Workers:
         self._jobs.append((function, outcome))
         self._wake_thread()
         return outcome
+
+    def if_idle(self, action: Callable[[], T]) -> T | None:
+        """Lets a function call `action` with the loop's turn. Returns None instead if the loop or another function waits."""
+        if self._jobs or not self._loop.take_turn_if_idle():
+            return None
+        try:
+            # The loop can have added one after the first look.
+            return None if self._jobs else action()
+        finally:
+            self._loop.turn.release()
 
     def _wake_thread(self) -> None:
         if self._jobs and not self._is_waking_thread:
