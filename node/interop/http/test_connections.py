@@ -44,9 +44,8 @@ class ConnectionsTest(Case):
         user = f"admin:{login['MILLSTREAM_PASSWORD']}"
         for version in ("1.1", "2"):
             stream = (f"--http{version}", f"{url}/streams/{version}")
-            # Without a body: over HTTP/2, curl 7.88 loses a refusal that the node sends before the body has arrived.
-            self.assertEqual(curl(*stream)[0], f"401 {version}")
-            self.assertEqual(curl("--user", "admin:wrong", *stream)[0], f"401 {version}")
+            self.assertEqual(curl("--data", "paid", *stream)[0], f"401 {version}")
+            self.assertEqual(curl("--user", "admin:wrong", "--data", "paid", *stream)[0], f"401 {version}")
             _, stored = curl("--user", user, "--data", "paid", *stream)
             call = (f"--http{version}", "--json", json.dumps({"stream": version}), f"{url}/millstream.v1.StreamService/Range")
             outcome, found = curl("--user", user, *call)

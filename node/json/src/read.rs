@@ -16,14 +16,21 @@ pub(crate) fn message(descriptor: &MessageDescriptor, json: &RawValue) -> Result
     if descriptor.full_name() == ENTRY_ID {
         return Ok(parse_id(&string(json).unwrap_or_default())?.encode_to_vec());
     }
+    if descriptor.full_name() == "google.protobuf.Duration" {
+        return standard(descriptor, json).map_err(|_| Invalid::new(r#"must be a number of seconds such as "1.5s""#));
+    }
     if descriptor.package_name() == WELL_KNOWN {
         return standard(descriptor, json);
+    }
+    if !json.get().starts_with('{') {
+        return Err(Invalid::new(format!("must be an object; {}", properties_of(descriptor))));
     }
     let (mut encoded, mut scalars) = (Vec::new(), DynamicMessage::new(descriptor.clone()));
     let mut given: Vec<FieldDescriptor> = Vec::new();
     for (name, json) in object(json)? {
         let field = descriptor.get_field_by_json_name(&name).or_else(|| descriptor.get_field_by_name(&name));
-        let field = field.ok_or_else(|| unknown_property(descriptor).within(&name))?;
+        let field =
+            field.ok_or_else(|| Invalid::new(format!("is unknown; {}", properties_of(descriptor))).within(&name))?;
         if json.get() != "null" {
             let read = check_conflicts(&field, &given).and_then(|()| add(&field, json, &mut encoded, &mut scalars));
             read.map_err(|error| error.within(&name))?;
@@ -40,9 +47,9 @@ pub(crate) fn standard(descriptor: &MessageDescriptor, json: &RawValue) -> Resul
     Ok(DynamicMessage::deserialize(descriptor.clone(), &mut deserializer).map_err(Invalid::of_json)?.encode_to_vec())
 }
 
-fn unknown_property(descriptor: &MessageDescriptor) -> Invalid {
+fn properties_of(descriptor: &MessageDescriptor) -> String {
     let names: Vec<String> = descriptor.fields().map(|field| field.json_name().to_owned()).collect();
-    Invalid::new(format!("is unknown; {} has: {}", descriptor.name(), names.join(", ")))
+    format!("{} has: {}", descriptor.name(), names.join(", "))
 }
 
 fn check_conflicts(field: &FieldDescriptor, given: &[FieldDescriptor]) -> Result<(), Invalid> {

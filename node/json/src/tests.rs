@@ -128,6 +128,8 @@ fn a_refusal_names_the_wrong_part() {
         ("Append", "{\n  \"stream\": 'a'}", "message: is not JSON: expected value at line 2 column 13"),
         ("Append", "[]", "message: must be an object"),
         ("Append", &deep, "message: has more than 64 objects or lists"),
+        ("Range", r#"{"start": "0-0"}"#, "start: must be an object; IdBound has: inclusive, exclusive"),
+        ("Read", r#"{"wait": 5}"#, "wait: must be a number of seconds such as"),
         ("Range", r#"{"count": -1}"#, "count: must be a whole number from 0"),
         ("Settle", r#"{"settlements": [{"action": "ack"}]}"#, "settlements[0].action: must be one of: SETTLE_ACTION_"),
         (

@@ -172,8 +172,7 @@ fn work(metrics: &Metrics) -> Vec<Family> {
     vec![
         Family::gauge("certificate_expiry_timestamp_seconds", "When a certificate in use expires, as Unix time")
             .rows(expiries.map(|((port, kind), at)| ([("port", port), ("kind", kind)], at as f64))),
-        Family::counter("calls", "Commands and queries of the clients of this node, over all protocols")
-            .rows(outcomes),
+        Family::counter("calls", "Commands and queries of the clients of this node, over all protocols").rows(outcomes),
         Family::histogram("call_seconds", "Duration of commands and queries, except those that waited for entries")
             .rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")

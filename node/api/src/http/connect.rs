@@ -8,9 +8,8 @@ use millstream_node_json::{Format, Method};
 use millstream_node_service::Service;
 use millstream_node_transport::grpc::Connection;
 use tonic::Code;
-use tonic::body::Body;
 
-use super::body;
+use super::body::{self, Content};
 use super::calls::{Answer, Calls, IDEMPOTENCY_KEY, JSON};
 use super::failure::Failure;
 use crate::errors::ApiError;
@@ -22,7 +21,7 @@ pub(super) fn call(
     calls: &Calls,
     connection: &Connection,
     method: Method,
-    request: Request<Body>,
+    request: Request<Content>,
 ) -> Result<Answer, Failure> {
     if !method.is_unary {
         let problem = "a streaming call needs gRPC; over HTTP, use ReadGroup with `wait`, and Settle";

@@ -35,6 +35,8 @@ const HISTORY: &str = "/millstream.v1.StreamService/History";
 const EVENT_STREAM: &str = "text/event-stream";
 /// Proxies end a silent response after a minute, some after half of that.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
+/// After a page with only other keys. Each append would otherwise cost every feed of a key several calls.
+const OTHER_KEYS_PAUSE: Duration = Duration::from_millis(250);
 const PAGE_BYTES: u64 = 256 << 10;
 /// `History` has no limit of bytes but that of every response.
 const HISTORY_PAGE_ENTRIES: u32 = 100;
@@ -159,8 +161,7 @@ impl Feed {
             if due <= Instant::now() {
                 return Ok(self.heartbeat());
             }
-            // A feed of a rare key could otherwise keep its thread, because calls within this process need not wait.
-            tokio::task::yield_now().await;
+            tokio::time::sleep(OTHER_KEYS_PAUSE).await;
         }
     }
 

@@ -26,6 +26,7 @@ use millstream_node_transport::grpc::{Connection, Handler};
 use tonic::Code;
 use tonic::body::Body;
 
+use self::body::Content;
 use self::calls::{Answer, Calls};
 use self::failure::Failure;
 
@@ -42,7 +43,8 @@ struct Routes {
 pub fn handler(service: Service, grpc: Handler) -> Result<Handler, String> {
     let config = service.node().config();
     if !config.http_api {
-        return Ok(Arc::new(|_, _| {
+        return Ok(Arc::new(|request, _| {
+            drop(request.map(Content));
             let problem = "this port serves gRPC; for HTTP and JSON, start the node with --http-api";
             Box::pin(ready(Ok(
                 Failure::of_http(StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unimplemented, problem).response()
@@ -52,13 +54,14 @@ pub fn handler(service: Service, grpc: Handler) -> Result<Handler, String> {
     let sites = Sites::new(config.console_hosts());
     let routes = Routes { service, grpc, methods: millstream_node_json::methods()?, sites };
     Ok(Arc::new(move |request, connection| {
-        let answer = routes.answer(request, connection).unwrap_or_else(|failure| Box::pin(ready(Err(failure))));
+        let answer =
+            routes.answer(request.map(Content), connection).unwrap_or_else(|failure| Box::pin(ready(Err(failure))));
         Box::pin(answer.map(|answer| Ok(with_security_headers(answer.unwrap_or_else(Failure::response)))))
     }))
 }
 
 impl Routes {
-    fn answer(&self, request: Request<Body>, connection: &Connection) -> Result<Answer, Failure> {
+    fn answer(&self, request: Request<Content>, connection: &Connection) -> Result<Answer, Failure> {
         self.check_site(&request)?;
         let calls = Calls::new(self.grpc.clone(), request.headers());
         let path = request.uri().path();
@@ -70,19 +73,30 @@ impl Routes {
                 _ => Err(Failure::wrong_method("GET, POST")),
             };
         }
-        let Some(method) = self.methods.get(path) else {
-            let problem =
-                "no such path; there are /streams/NAME, and the calls such as /millstream.v1.StreamService/Append";
-            return Err(Failure::of_http(StatusCode::NOT_FOUND, Code::Unimplemented, problem));
-        };
+        let method = self.methods.get(path).ok_or_else(|| self.unknown_path(path))?;
         if request.method() != http::Method::POST {
             return Err(Failure::wrong_method("POST"));
         }
         connect::call(&self.service, &calls, connection, method.clone(), request)
     }
 
+    fn unknown_path(&self, path: &str) -> Failure {
+        if path.starts_with("/millstream.admin.") {
+            let problem = "the calls for administrators need gRPC; use the command line";
+            return Failure::of_http(StatusCode::NOT_IMPLEMENTED, Code::Unimplemented, problem);
+        }
+        let name_in =
+            |path: &str| path.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+        let problem = match self.methods.keys().find(|known| name_in(known) == name_in(path)) {
+            Some(known) => format!("no such path; did you mean {known}?"),
+            None => "no such path; there are /streams/NAME, and calls such as /millstream.v1.StreamService/Append"
+                .to_owned(),
+        };
+        Failure::of_http(StatusCode::NOT_FOUND, Code::Unimplemented, problem)
+    }
+
     /// Any page that a developer opens could otherwise reach a node on loopback through the browser.
-    fn check_site(&self, request: &Request<Body>) -> Result<(), Failure> {
+    fn check_site(&self, request: &Request<Content>) -> Result<(), Failure> {
         // A page that has pointed its own name at this node gains nothing if it needs a password.
         if self.sites.own_host(request).is_none() && self.service.node().users().has_open_user() {
             let problem = "a user of this node needs no password, so it accepts only the host names that it knows; use an IP \

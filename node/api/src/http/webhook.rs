@@ -11,9 +11,8 @@ use millstream_proto::v1 as pb;
 use millstream_streams::ProducerId;
 use prost::Message;
 use tonic::Status;
-use tonic::body::Body;
 
-use super::body;
+use super::body::{self, Content};
 use super::calls::{Answer, Calls, IDEMPOTENCY_KEY, JSON, response};
 use super::failure::Failure;
 use super::url::Url;
@@ -32,7 +31,7 @@ pub(super) fn store(
     calls: &Calls,
     connection: &Connection,
     mut url: Url,
-    request: Request<Body>,
+    request: Request<Content>,
 ) -> std::result::Result<Answer, Failure> {
     let [names, key_name] = url.parameters([HEADERS, IDEMPOTENCY_HEADER])?;
     let (head, content) = request.into_parts();

@@ -66,7 +66,9 @@ async fn a_wrong_request_is_explained_and_changes_nothing() {
         (&append, &[JSON, ("idempotency-key", "")], good, 400, "Idempotency-Key"),
         (&format!("GET {APPEND}"), &[], "", 405, "POST"),
         ("POST /millstream.v1.DeliveryService/Consume", &[JSON], "{}", 501, "ReadGroup"),
-        ("POST /millstream.admin.v1.ClusterService/GetStatus", &[JSON], "{}", 404, "no such path"),
+        ("POST /millstream.admin.v1.ClusterService/GetStatus", &[JSON], "{}", 501, "command line"),
+        ("POST /millstream.v1.StreamService/declareQueue", &[JSON], "{}", 404, "DeliveryService/DeclareQueue?"),
+        ("POST /streams/s/", &[], "a", 400, "slash"),
         ("PUT /streams/s", &[], "a", 405, "GET, POST"),
     ] {
         let reply = send(&node, line, headers, body).await;

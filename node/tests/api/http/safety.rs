@@ -108,6 +108,17 @@ async fn a_body_that_is_too_large_is_refused_before_it_arrives() {
 }
 
 #[tokio::test]
+async fn a_client_that_sends_everything_first_sees_the_refusal() {
+    let node = start().await;
+    let mut io = connect(&node).await;
+    let head = format!("POST /streams/s HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", 9 << 20);
+    io.write_all(&[head.into_bytes(), vec![0; 9 << 20]].concat()).await.unwrap();
+    let mut start = [0; 12];
+    io.read_exact(&mut start).await.unwrap();
+    assert_eq!(&start, b"HTTP/1.1 413");
+}
+
+#[tokio::test]
 async fn a_redis_command_still_gets_http2() {
     let node = start().await;
     let mut io = connect(&node).await;
