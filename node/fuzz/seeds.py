@@ -96,7 +96,8 @@ def fixtures() -> Iterator[list[list[bytes]]]:
 
 
 HTTP = [
-    b'/Append\n{"stream": "s", "fields": {"a": "b", "n": [1.5, {"c": null}], "r": {"$base64": "/w=="}}, "id": {"explicit": "1-0"}}',
+    b'/Append\n{"stream": "s", "fields": {"a": "b", "n": [1.5, {"c": null}], "r": {"$base64": "/w=="}},'
+    b' "id": {"explicit": "1-0"}}',
     b'/Append\n{"fields": [["a", "b"], ["a", "\\ud83d\\ude00"]], "request": {"key": "k"}, "trim": {"maxLength": "5"}}',
     b'/Read\n{"streams": [{"stream": "s", "after": "0-0"}], "wait": "1.5s", "options": {"consistency": "CONSISTENCY_LOCAL"}}',
     b'/Batch\n{"operations": [{"setHashFields": {"fields": {"a": null}}}], "guards": [{"stream": "s", "absent": true}]}',
