@@ -123,6 +123,7 @@ impl Entry {
 
 impl Delivery {
     /// [`Entry::decode`] for a handler. The error is a [rejection](Failure::reject), so `?` makes the entry a dead letter that says why.
+    /// A bulk handler passes it to [`fail`](Self::fail), or it is called again until it has that entry alone.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         self.entry.decode().map_err(Failure::reject)
     }

@@ -12,7 +12,7 @@
 //! A session costs one command to open, one to close ([`Client::close`]), and a few bytes of replicated state for each
 //! call in flight.
 //!
-//! A [`Consumer`] runs a handler for each entry of a [`Queue`], and a [`Producer`] appends entries in
+//! A [`Consumer`] runs a handler for each entry of a [`Queue`], or for many at once, and a [`Producer`] appends entries in
 //! batches. Both continue when a node fails.
 //!
 //! [`ClientOptions::with_user`] and `TlsConnector` (feature `tls`) are for clusters with users and encryption. The feature `json`
@@ -56,8 +56,9 @@ mod types;
 
 pub use call::rpc::Rpc;
 pub use client::*;
+pub use consumer::delivery::*;
 pub use consumer::events::*;
-pub use consumer::handler::*;
+pub use consumer::failure::*;
 pub use consumer::options::*;
 pub use entry_id::*;
 pub use error::*;

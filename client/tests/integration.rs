@@ -1,5 +1,6 @@
 //! The integration tests as one program, so that the library is linked once.
 
+mod bulk;
 mod calls;
 mod consumer;
 mod diagnostics;

@@ -6,19 +6,22 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture, select};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_response::Message as Received;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Sleep};
 
+use super::delivery::Delivery;
 use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals, Observer, Reporter};
-use super::handler::{Handler, handle};
-use super::leases::{Key, Leases};
+use super::handler::{Handler, Verdict, handle};
+use super::leases::Leases;
 use super::link::{Link, protocol_error};
-use super::window::{STALL, WAIT_MAX, Window};
+use super::window::{BYTES_DEFAULT, STALL, WAIT_MAX, Window};
 use crate::{Client, Error, ErrorReason, SettleAction};
+
+/// How long an entry waits for others to share a call of a bulk handler.
+const GATHER_TIME: Duration = Duration::from_millis(50);
 
 /// The settings of a consumer.
 #[derive(Clone)]
@@ -26,6 +29,8 @@ pub(super) struct Settings {
     pub(super) client: Client,
     pub(super) start: pb::ConsumeStart,
     pub(super) concurrency: u32,
+    /// The most entries for one call of the handler.
+    pub(super) call_entries_max: usize,
     pub(super) handler_timeout: Option<Duration>,
     pub(super) grace: Option<Duration>,
     pub(super) observer: Option<Observer>,
@@ -41,10 +46,9 @@ enum Wake {
 
 /// The result of a handler.
 struct Ended {
-    key: Key,
-    action: SettleAction,
+    deliveries: Vec<Delivery>,
+    verdict: Verdict,
     started: Instant,
-    is_retry: bool,
 }
 
 struct Driver<'a> {
@@ -147,6 +151,7 @@ impl Driver<'_> {
         let deadlines = [
             self.leases.next_check(),
             self.link.next_heartbeat(),
+            self.next_start(),
             self.next_shrink().map(|(deadline, _)| deadline),
             self.confirmation_deadline,
             self.grace_deadline.filter(|_| !self.running.is_empty()),
@@ -227,12 +232,26 @@ impl Driver<'_> {
         self.link.reopen();
     }
 
-    fn finish_handler(&mut self, Ended { key, action, started, is_retry }: Ended, now: Instant) {
-        let has_failed = action != SettleAction::Ack;
-        self.leases.finish(key, action);
-        self.window.record(now.duration_since(started));
+    fn finish_handler(&mut self, Ended { mut deliveries, verdict, started }: Ended, now: Instant) {
+        self.window.record(now.duration_since(started), deliveries.len() as u32);
         // A circuit breaker cannot stop the entries that wait here, and more retries often follow a retry.
-        if has_failed || is_retry {
+        let mut expects_failures = false;
+        deliveries.retain_mut(|delivery| {
+            let settlement = verdict.settlement(delivery);
+            expects_failures |= settlement != Some(SettleAction::Ack) || 1 < delivery.delivery_count;
+            let Some(action) = settlement else { return true };
+            self.leases.finish(delivery.key, action);
+            false
+        });
+        match verdict {
+            Verdict::Succeeded | Verdict::All(_) => {}
+            Verdict::Split => self.leases.split(deliveries),
+            Verdict::Return => {
+                deliveries.iter().for_each(|delivery| self.leases.release(delivery.key));
+                self.leases.release_waiting(0);
+            }
+        }
+        if expects_failures {
             self.return_to_base();
         }
     }
@@ -245,6 +264,25 @@ impl Driver<'_> {
     /// A lone handler gets the entries in their order. So it accepts none that could overtake those on their way back to the group.
     fn is_paused(&self) -> bool {
         self.settings.concurrency == 1 && self.leases.is_returning()
+    }
+
+    /// The window that the node should know.
+    fn max_entries(&self) -> u32 {
+        if self.is_paused() { 0 } else { self.window.size() }
+    }
+
+    /// When the next call of the handler starts, unless more entries arrive. `None` if no entry waits, or no handler is free.
+    fn next_start(&self) -> Option<Instant> {
+        if self.settings.concurrency as usize <= self.running.len() {
+            return None;
+        }
+        let since = self.leases.waits_since()?;
+        let bytes_max = if self.start.max_bytes == 0 { BYTES_DEFAULT } else { self.start.max_bytes };
+        let is_complete = self.settings.call_entries_max <= self.leases.waiting()
+            || self.leases.has_half()
+            || self.max_entries() as usize <= self.leases.in_window()
+            || bytes_max <= self.leases.bytes_in_window();
+        Some(if is_complete { since } else { since + GATHER_TIME })
     }
 
     /// When the window shrinks because entries wait behind slow handlers, and its size then.
@@ -272,13 +310,16 @@ impl Driver<'_> {
             }
             return self.leases.release_waiting(0);
         }
-        while self.running.len() < self.settings.concurrency as usize
-            && let Some((key, delivery)) = self.leases.next_waiting(now)
-        {
+        while self.next_start().is_some_and(|start| start <= now) {
+            let mut deliveries = self.leases.next_call(self.settings.call_entries_max, now);
+            if deliveries.is_empty() {
+                continue;
+            }
             let (handler, timeout) = (self.handler.clone(), self.settings.handler_timeout);
-            let is_retry = 1 < delivery.delivery_count;
-            let handled = handle(handler, delivery, timeout);
-            self.running.spawn(handled.map(move |action| Ended { key, action, started: now, is_retry }));
+            self.running.spawn(async move {
+                let verdict = handle(handler, &mut deliveries, timeout).await;
+                Ended { deliveries, verdict, started: now }
+            });
             self.started = now;
         }
         if let Some((_, size)) = self.next_shrink().filter(|(deadline, _)| *deadline <= now) {
@@ -291,7 +332,7 @@ impl Driver<'_> {
         self.leases.extend_due(now);
         self.link.send_heartbeat(now);
         // Before the releases, or the node would deliver those entries to this consumer again.
-        self.link.resize(if self.is_paused() { 0 } else { self.window.size() });
+        self.link.resize(self.max_entries());
         if self.shutdown.is_none() {
             self.link.drain();
         }

@@ -78,7 +78,7 @@ pub struct ConsumerTotals {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConsumerError {
-    /// The concurrency is 0, or it exceeds 10,000 together with the prefetch.
+    /// The concurrency is 0, or it exceeds 10,000 together with the prefetch. With a prefetch, a bulk handler counts as its most entries.
     InvalidConcurrency,
     /// The group has no [`Policy`](crate::Policy) with a lease.
     NoLease,
@@ -93,6 +93,8 @@ pub enum ConsumerError {
         /// Why the last call has failed; `None` if a call was open.
         cause: Option<Error>,
     },
+    /// The number of entries for one call of a bulk handler is 0, or exceeds 1,000.
+    InvalidBulkSize,
 }
 
 impl std::error::Error for ConsumerError {}
@@ -101,8 +103,9 @@ impl fmt::Display for ConsumerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::InvalidConcurrency => {
-                f.write_str("the concurrency must be at least 1, and at most 10,000 together with the prefetch")
+                f.write_str("the concurrency must be at least 1, and the handlers can have at most 10,000 entries with the prefetch")
             }
+            Self::InvalidBulkSize => f.write_str("a bulk handler takes 1 to 1,000 entries"),
             Self::NoLease => write!(f, "the group needs a policy with a lease; {DECLARE}"),
             Self::Refused(
                 error @ Error::Refused { reason: ErrorReason::GroupNotFound | ErrorReason::StreamNotFound, .. },

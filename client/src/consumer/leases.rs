@@ -8,10 +8,10 @@ use std::time::Duration;
 use millstream_proto::v1 as pb;
 use tokio::time::Instant;
 
+use super::delivery::{Delivery, Key, State};
 use super::events::ConsumerEvent;
-use super::handler::{Delivery, LeaseLoss};
 use crate::types::{entry, id};
-use crate::{EntryId, SettleAction};
+use crate::{Entry, EntryId, SettleAction};
 
 /// A lease is extended after a third of its time. The rest is for a slow commit or a change of the node.
 const EXTENSIONS_PER_LEASE: u32 = 3;
@@ -19,9 +19,8 @@ const EXTENSIONS_PER_LEASE: u32 = 3;
 const MESSAGE_SETTLEMENTS_MAX: usize = 1_000;
 /// Messages without a confirmation. While a node is slow, further settlements are collected in larger messages.
 const MESSAGES_MAX: usize = 32;
-
-/// Identifies a delivery within one run of a consumer.
-pub(super) type Key = u64;
+/// A node counts the lengths of a field's name and value with their bytes. They take no more than this.
+const FIELD_OVERHEAD_BYTES: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Leases {
@@ -32,7 +31,10 @@ pub(super) struct Leases {
     last_earlier_key: Key,
     /// The deliveries without a result: those that wait, and those whose handler runs.
     held: BTreeMap<Key, Lease>,
-    waiting: VecDeque<(Key, Delivery)>,
+    /// The size of the fields of those deliveries, if they are from the current call.
+    held_bytes: u64,
+    /// The halves of failed calls of the handler come first.
+    waiting: VecDeque<Waiting>,
     /// The deliveries that were released while they waited, until a node confirms that.
     returning: BTreeSet<Key>,
     next_check: Option<Instant>,
@@ -41,16 +43,23 @@ pub(super) struct Leases {
     sent: VecDeque<VecDeque<Settlement>>,
 }
 
+struct Waiting {
+    delivery: Delivery,
+    /// If it is in a half of a failed call: the first delivery of that half.
+    half: Option<Key>,
+}
+
 #[derive(Clone)]
 struct Lease {
     id: EntryId,
     token: u64,
+    bytes: u64,
     received: Instant,
     /// When the entry arrived, or its last accepted extension was requested.
     renewed: Instant,
     /// When the extension that has no confirmation yet was requested.
     extending: Option<Instant>,
-    loss: Arc<LeaseLoss>,
+    state: Arc<State>,
 }
 
 struct Settlement {
@@ -76,31 +85,54 @@ impl Leases {
     pub(super) fn receive(&mut self, leased: pb::LeasedEntries, start: &Arc<pb::ConsumeStart>, now: Instant) {
         self.set_duration(leased.lease_ms);
         for pb::LeasedEntry { entry: received, token, delivery_count } in leased.entries {
-            let (entry, loss) = (entry(received.unwrap_or_default()), Arc::<LeaseLoss>::default());
+            let (entry, state) = (entry(received.unwrap_or_default()), Arc::<State>::default());
             self.last_key += 1;
-            let lease = Lease { id: entry.id, token, received: now, renewed: now, extending: None, loss: loss.clone() };
-            self.held.insert(self.last_key, lease);
-            self.waiting
-                .push_back((self.last_key, Delivery { entry, delivery_count, token, loss, start: start.clone() }));
+            let (key, id, bytes) = (self.last_key, entry.id, bytes(&entry));
+            let lease = Lease { id, token, bytes, received: now, renewed: now, extending: None, state: state.clone() };
+            self.held.insert(key, lease);
+            self.held_bytes += bytes;
+            let delivery =
+                Delivery { entry, delivery_count, token, key, earlier_calls: 0, state, start: start.clone() };
+            self.waiting.push_back(Waiting { delivery, half: None });
         }
         self.next_check.get_or_insert(now + self.check_interval());
     }
 
-    /// The next delivery for a handler. Releases those whose lease may have ended, as another consumer may have them.
-    pub(super) fn next_waiting(&mut self, now: Instant) -> Option<(Key, Delivery)> {
-        while let Some((key, delivery)) = self.waiting.pop_front() {
-            let is_valid = |lease: &Lease| !lease.loss.is_set() && now.duration_since(lease.renewed) <= self.duration;
-            if self.held.get(&key).is_some_and(is_valid) {
-                return Some((key, delivery));
+    /// The deliveries for the next call of the handler: a half, or up to `most` new ones. Releases those whose lease may have ended, as
+    /// another consumer may have them, so the result can be empty.
+    pub(super) fn next_call(&mut self, most: usize, now: Instant) -> Vec<Delivery> {
+        let half = self.waiting.front().and_then(|first| first.half);
+        let mut deliveries = Vec::with_capacity(most.min(self.waiting.len()));
+        while deliveries.len() < most
+            && let Some(Waiting { delivery, .. }) = self.waiting.pop_front_if(|next| next.half == half)
+        {
+            let is_valid = |lease: &Lease| !lease.state.is_lost() && now.duration_since(lease.renewed) <= self.duration;
+            if self.held.get(&delivery.key).is_some_and(is_valid) {
+                deliveries.push(delivery);
+            } else {
+                self.finish(delivery.key, SettleAction::Release);
             }
-            self.finish(key, SettleAction::Release);
         }
-        None
+        deliveries
+    }
+
+    /// Lets the two halves of a failed call wait in front of all other deliveries.
+    pub(super) fn split(&mut self, mut deliveries: Vec<Delivery>) {
+        let second = deliveries.split_off(deliveries.len().div_ceil(2));
+        for deliveries in [second, deliveries] {
+            let half = deliveries.first().map(|first| first.key);
+            deliveries.into_iter().rev().for_each(|delivery| self.waiting.push_front(Waiting { delivery, half }));
+        }
+    }
+
+    /// Whether a half of a failed call waits.
+    pub(super) fn has_half(&self) -> bool {
+        self.waiting.front().is_some_and(|first| first.half.is_some())
     }
 
     /// When the delivery that waits longest has arrived.
     pub(super) fn waits_since(&self) -> Option<Instant> {
-        Some(self.held.get(&self.waiting.front()?.0)?.received)
+        Some(self.held.get(&self.waiting.front()?.delivery.key)?.received)
     }
 
     /// Releases the deliveries whose handlers were cancelled, and those that wait.
@@ -121,6 +153,11 @@ impl Leases {
         self.held.len() - self.held.range(..=self.last_earlier_key).count()
     }
 
+    /// The size of the fields of those deliveries.
+    pub(super) fn bytes_in_window(&self) -> u64 {
+        self.held_bytes
+    }
+
     /// Whether a node may not know yet that deliveries which waited were released.
     pub(super) fn is_returning(&self) -> bool {
         !self.returning.is_empty()
@@ -134,15 +171,23 @@ impl Leases {
 
     /// Releases the deliveries that wait, except for the `kept` oldest ones.
     pub(super) fn release_waiting(&mut self, kept: usize) {
-        for (key, _) in self.waiting.split_off(kept.min(self.waiting.len())) {
-            self.returning.insert(key);
-            self.finish(key, SettleAction::Release);
+        for Waiting { delivery, .. } in self.waiting.split_off(kept.min(self.waiting.len())) {
+            self.release(delivery.key);
         }
+    }
+
+    /// Releases a delivery that later ones should not overtake. See [`Leases::is_returning`].
+    pub(super) fn release(&mut self, key: Key) {
+        self.returning.insert(key);
+        self.finish(key, SettleAction::Release);
     }
 
     /// Records the result of a delivery. It is sent even if the lease is lost, because it frees the window of the call.
     pub(super) fn finish(&mut self, key: Key, action: SettleAction) {
         if let Some(lease) = self.held.remove(&key) {
+            if self.last_earlier_key < key {
+                self.held_bytes -= lease.bytes;
+            }
             self.unsent.push_back(Settlement { key, lease, action, is_repeated: false });
         }
     }
@@ -158,7 +203,7 @@ impl Leases {
         }
         for (&key, lease) in &mut self.held {
             let is_due = self.duration / EXTENSIONS_PER_LEASE <= now.duration_since(lease.renewed);
-            if is_due && lease.extending.is_none() && !lease.loss.is_set() {
+            if is_due && lease.extending.is_none() && !lease.state.is_lost() {
                 lease.extending = Some(now);
                 let (lease, action) = (lease.clone(), SettleAction::Extend);
                 self.unsent.push_back(Settlement { key, lease, action, is_repeated: false });
@@ -198,10 +243,10 @@ impl Leases {
             self.returning.remove(&key);
         }
         let id = lease.id;
-        let may_be_acknowledged = lease.loss.may_be_acknowledged.load(Ordering::SeqCst);
+        let may_be_acknowledged = lease.state.may_be_acknowledged.load(Ordering::SeqCst);
         Ok(match (action, result.accepted) {
             // The loss was reported before.
-            _ if lease.loss.is_set() => None,
+            _ if lease.state.is_lost() => None,
             (SettleAction::Extend, true) => {
                 if let Some(held) = self.held.get_mut(&key) {
                     held.renewed = held.extending.take().unwrap_or(held.renewed);
@@ -213,14 +258,14 @@ impl Leases {
                 self.held.entry(key).and_modify(|held| held.extending = None);
                 None
             }
-            (_, false) if lease.loss.is_acknowledged.load(Ordering::SeqCst) => Some(ConsumerEvent::Settled {
+            (_, false) if lease.state.is_acknowledged.load(Ordering::SeqCst) => Some(ConsumerEvent::Settled {
                 id,
                 action: SettleAction::Ack,
                 elapsed: now.duration_since(lease.received),
             }),
             (_, false) if may_be_acknowledged => Some(ConsumerEvent::OutcomeUnknown { id, action: SettleAction::Ack }),
-            (SettleAction::Release, _) if lease.loss.is_gone.load(Ordering::SeqCst) => {
-                lease.loss.set();
+            (SettleAction::Release, _) if lease.state.is_gone.load(Ordering::SeqCst) => {
+                lease.state.lose();
                 Some(ConsumerEvent::LeaseLost { id })
             }
             (action, true) => Some(ConsumerEvent::Settled { id, action, elapsed: now.duration_since(lease.received) }),
@@ -228,7 +273,7 @@ impl Leases {
                 Some(ConsumerEvent::OutcomeUnknown { id, action })
             }
             (_, false) => {
-                lease.loss.set();
+                lease.state.lose();
                 Some(ConsumerEvent::LeaseLost { id })
             }
         })
@@ -240,13 +285,13 @@ impl Leases {
         let mut events = Vec::new();
         // The batch with the result may have removed the entry, and its reply tells.
         let is_cancelled =
-            |lease: &&Lease| ids.contains(&lease.id) && !lease.loss.may_be_acknowledged.load(Ordering::SeqCst);
+            |lease: &&Lease| ids.contains(&lease.id) && !lease.state.may_be_acknowledged.load(Ordering::SeqCst);
         for lease in self.held.values().filter(is_cancelled) {
-            if !lease.loss.is_set() {
+            if !lease.state.is_lost() {
                 events.push(ConsumerEvent::LeaseLost { id: lease.id });
             }
-            lease.loss.is_cancelled.store(true, Ordering::SeqCst);
-            lease.loss.set();
+            lease.state.is_cancelled.store(true, Ordering::SeqCst);
+            lease.state.lose();
         }
         events
     }
@@ -258,12 +303,12 @@ impl Leases {
         }
         // The window of the next call does not count these entries, so they would accumulate with each failure.
         self.release_waiting(0);
-        self.last_earlier_key = self.last_key;
+        (self.last_earlier_key, self.held_bytes) = (self.last_key, 0);
     }
 
     /// No call will extend the leases any more.
     pub(super) fn abandon(&mut self) {
-        self.held.values().for_each(|lease| lease.loss.set());
+        self.held.values().for_each(|lease| lease.state.lose());
     }
 
     pub(super) fn awaits_confirmation(&self) -> bool {
@@ -280,4 +325,9 @@ impl Leases {
     pub(super) fn is_empty(&self) -> bool {
         self.held.is_empty() && self.unsent.is_empty() && self.sent.is_empty()
     }
+}
+
+/// At least what an entry takes of the limit for the bytes of a call.
+fn bytes(entry: &Entry) -> u64 {
+    entry.fields.iter().map(|(name, value)| (name.len() + value.len() + FIELD_OVERHEAD_BYTES) as u64).sum()
 }

@@ -8,11 +8,16 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use millstream_proto::v1 as pb;
 
+use super::delivery::Delivery;
 use super::driver::{self, Settings};
 use super::events::{ConsumerError, ConsumerEvent, ConsumerTotals};
-use super::handler::{Delivery, Failure, Handler};
+use super::failure::Failure;
+use super::handler::Handler;
 use super::window::Window;
 use crate::Client;
+
+/// The most entries for one call of a bulk handler.
+const BULK_SIZE_MAX: u32 = 1_000;
 
 /// Runs a handler for each entry of a group. The group needs a [`Policy`](crate::Policy) with a lease, which
 /// [`Client::declare_queue`] gives it.
@@ -56,6 +61,7 @@ impl Consumer {
             client: client.clone(),
             start,
             concurrency: 1,
+            call_entries_max: 1,
             handler_timeout: None,
             grace: None,
             observer: None,
@@ -75,6 +81,8 @@ impl Consumer {
     ///
     /// Default: none at first. While the handlers are fast, the consumer holds up to 256 entries, or eight for each handler if that is
     /// more. It releases the prefetched ones when one has waited for 200 ms.
+    ///
+    /// A [bulk handler](Self::run_bulk_until) counts as its most entries here, and by default as many are prefetched from the start.
     pub fn prefetch(mut self, entries: u32) -> Self {
         self.prefetch = Some(entries);
         self
@@ -142,10 +150,78 @@ impl Consumer {
     where
         F: Future<Output = Result<(), Failure>> + Send + 'static,
     {
+        let handler: Handler = Arc::new(move |deliveries| Box::pin(handler(deliveries[0].take())));
+        self.consume(shutdown, None, handler).await
+    }
+
+    /// [`run_bulk_until`](Self::run_bulk_until) without a shutdown: it returns only with an error.
+    pub async fn run_bulk<F>(
+        &self,
+        size: u32,
+        handler: impl Fn(Vec<Delivery>) -> F + Send + Sync + 'static,
+    ) -> Result<ConsumerTotals, ConsumerError>
+    where
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
+    {
+        self.run_bulk_until(std::future::pending::<()>(), size, handler).await
+    }
+
+    /// Like [`run_until`](Self::run_until), but each call of the handler gets up to `size` entries (1 to 1,000), in the order of their
+    /// delivery. A call starts when that many wait, when no more fit into the consumer's limits, or 50 ms after the first has arrived.
+    /// The [concurrency](Self::concurrency) and the [time limit](Self::handler_timeout) count calls.
+    ///
+    /// `Ok` acknowledges all entries except those that got their own outcome from [`Delivery::fail`]. [`Delivery::ack_all_with`] stores
+    /// results with the acknowledgements.
+    ///
+    /// If a call with several entries returns [`Failure::retry`] or [`Failure::reject`], panics or times out, nothing is settled. The
+    /// handler is called again with each half, down to single entries, so that only a bad entry fails. It may therefore see an entry
+    /// several times in one delivery. Any other `Failure` that it returns applies to all its entries.
+    ///
+    /// ```no_run
+    /// # use millstream_client::{Client, Consumer, ConsumerError, Delivery, Failure};
+    /// # async fn insert(_: &[&[u8]]) -> std::io::Result<()> { Ok(()) }
+    /// # async fn example(client: Client) -> Result<(), ConsumerError> {
+    /// let handler = async |deliveries: Vec<Delivery>| {
+    ///     let mut rows = Vec::new();
+    ///     for delivery in &deliveries {
+    ///         match delivery.entry.get("row") {
+    ///             Some(row) => rows.push(&row[..]),
+    ///             None => delivery.fail(Failure::reject("no row")),
+    ///         }
+    ///     }
+    ///     Ok(insert(&rows).await?)
+    /// };
+    /// let consumer = Consumer::new(&client, "rows", "warehouse", "worker-1");
+    /// consumer.run_bulk_until(tokio::signal::ctrl_c(), 500, handler).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn run_bulk_until<F>(
+        &self,
+        shutdown: impl Future + Send,
+        size: u32,
+        handler: impl Fn(Vec<Delivery>) -> F + Send + Sync + 'static,
+    ) -> Result<ConsumerTotals, ConsumerError>
+    where
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
+    {
+        if !(1..=BULK_SIZE_MAX).contains(&size) {
+            return Err(ConsumerError::InvalidBulkSize);
+        }
+        let handler: Handler = Arc::new(move |deliveries| Box::pin(handler(deliveries.to_vec())));
+        self.consume(shutdown, Some(size), handler).await
+    }
+
+    async fn consume(
+        &self,
+        shutdown: impl Future + Send,
+        bulk: Option<u32>,
+        handler: Handler,
+    ) -> Result<ConsumerTotals, ConsumerError> {
         let mut settings = self.settings.clone();
-        let window = Window::new(settings.concurrency, self.prefetch).ok_or(ConsumerError::InvalidConcurrency)?;
+        let window = Window::new(settings.concurrency, bulk, self.prefetch).ok_or(ConsumerError::InvalidConcurrency)?;
         settings.start.max_entries = window.size();
-        let handler: Handler = Arc::new(move |delivery| Box::pin(handler(delivery)));
+        settings.call_entries_max = bulk.unwrap_or(1) as usize;
         #[cfg(feature = "opentelemetry")]
         let handler = if settings.client.has_tracing { super::handler::traced(handler) } else { handler };
         driver::run(settings, window, handler, Box::pin(shutdown.map(drop))).await

@@ -66,7 +66,7 @@ type Outcome = Result<pb::BatchResponse, Error>;
 
 /// Has the effect and the outcome of [`Client::call`]. Boxed like [`Client::call_any`].
 ///
-/// The last operation of `request` acknowledges a delivery of the consumer `start`.
+/// The last operation of `request` acknowledges deliveries of the consumer `start`.
 pub(super) fn store<'a>(
     client: &'a Client,
     start: &pb::ConsumeStart,

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 /// The server's limit for the unsettled entries of a call.
 const SIZE_MAX: u32 = 10_000;
+/// The server's limit for their bytes, unless the call names one.
+pub(super) const BYTES_DEFAULT: u64 = 16 << 20;
 /// A window doubles if the handlers finish it in less time.
 const TIME_MIN: Duration = Duration::from_millis(25);
 /// A window halves if they need more time.
@@ -20,18 +22,26 @@ pub(super) struct Window {
     base: u32,
     most: u32,
     handlers: u32,
-    /// The handlers that have ended since the last decision.
+    /// The entries that keep all handlers busy.
+    least: u32,
+    /// The entries whose handlers have ended since the last decision.
     ended: u32,
-    /// Their time together.
+    /// The time of those handlers together.
     busy: Duration,
 }
 
 impl Window {
-    /// It grows only if the user has chosen no `prefetch`. `None`: the numbers are invalid.
-    pub(super) fn new(handlers: u32, prefetch: Option<u32>) -> Option<Self> {
-        let base = handlers.checked_add(prefetch.unwrap_or(0)).filter(|base| 0 < handlers && *base <= SIZE_MAX)?;
+    /// `bulk` is the most entries for one call of a bulk handler. The window grows only if the user has chosen no `prefetch`. `None`:
+    /// the numbers are invalid.
+    pub(super) fn new(handlers: u32, bulk: Option<u32>, prefetch: Option<u32>) -> Option<Self> {
+        let running = handlers.checked_mul(bulk.unwrap_or(1)).filter(|_| (1..=SIZE_MAX).contains(&handlers))?;
+        let base = match (prefetch, bulk) {
+            (Some(prefetch), _) => running.checked_add(prefetch).filter(|base| *base <= SIZE_MAX)?,
+            (None, Some(_)) => (2 * running).min(SIZE_MAX),
+            (None, None) => running,
+        };
         let most = if prefetch.is_some() { base } else { (8 * base).clamp(256, SIZE_MAX) };
-        Some(Self { size: base, base, most, handlers, ended: 0, busy: Duration::ZERO })
+        Some(Self { size: base, base, most, handlers, least: running.min(base), ended: 0, busy: Duration::ZERO })
     }
 
     pub(super) fn size(&self) -> u32 {
@@ -42,13 +52,13 @@ impl Window {
         self.base
     }
 
-    /// Takes the time of a handler that has ended.
-    pub(super) fn record(&mut self, took: Duration) {
-        self.ended += 1;
+    /// Takes the time of a handler that has ended, and the number of its entries.
+    pub(super) fn record(&mut self, took: Duration, entries: u32) {
+        self.ended += entries;
         self.busy += took;
         let elapsed = self.busy / self.handlers;
         if STALL <= took {
-            self.resize(self.size.clamp(self.handlers, self.base));
+            self.resize(self.size.clamp(self.least, self.base));
         } else if self.size < self.base || TIME_MAX < elapsed {
             self.resize((self.size / 2).max(self.base));
         } else if self.size <= self.ended {
@@ -70,9 +80,9 @@ mod tests {
     /// Each phase has a number of handlers that end, the milliseconds of each, and the size after them.
     #[track_caller]
     fn check(handlers: u32, prefetch: Option<u32>, phases: &[(u32, u64, u32)]) {
-        let mut window = Window::new(handlers, prefetch).expect("valid");
+        let mut window = Window::new(handlers, None, prefetch).expect("valid");
         for &(ended, ms, size) in phases {
-            (0..ended).for_each(|_| window.record(Duration::from_millis(ms)));
+            (0..ended).for_each(|_| window.record(Duration::from_millis(ms), 1));
             assert_eq!(window.size(), size, "after {ended} of {ms} ms");
         }
     }
@@ -85,5 +95,24 @@ mod tests {
         check(4_000, None, &[(50_000, 0, 10_000)]);
         check(2, Some(0), &[(1_000, 0, 2)]);
         check(2, Some(3), &[(1_000, 0, 5), (10, 1_000, 5)]);
+    }
+
+    #[test]
+    fn a_window_for_bulks_counts_entries() {
+        for (handlers, bulk, prefetch, size) in [
+            (3, 100, None, Some(600)),
+            (20, 1_000, None, Some(10_000)),
+            (3, 100, Some(5), Some(305)),
+            (20, 1_000, Some(0), None),
+            (u32::MAX, 1_000, None, None),
+        ] {
+            assert_eq!(Window::new(handlers, Some(bulk), prefetch).map(|window| window.size()), size);
+        }
+        let mut window = Window::new(1, Some(100), None).expect("valid");
+        (0..2).for_each(|_| window.record(Duration::ZERO, 100));
+        assert_eq!(window.size(), 400);
+        window.resize(0);
+        window.record(STALL, 100);
+        assert_eq!(window.size(), 100);
     }
 }

@@ -54,19 +54,22 @@ pub(crate) fn produce(operation: &'static str, request: &mut dyn HasEntries) -> 
     Some(context)
 }
 
-/// Starts the span of a delivery.
-pub(crate) fn process(stream: &str, group: &str, entry: &Entry) -> Context {
+/// Starts the span of a call of a handler. It is linked to the trace of each entry, and continues that of a single one.
+pub(crate) fn process(stream: &str, group: &str, entries: &[&Entry]) -> Context {
+    let producers: Vec<_> = entries.iter().copied().filter_map(producer_of).collect();
     let mut attributes = attributes("process", Some(stream));
     attributes.push(KeyValue::new("messaging.consumer.group.name", group.to_owned()));
-    attributes.push(KeyValue::new("messaging.message.id", entry.id.to_string()));
+    attributes.push(match entries {
+        [entry] => KeyValue::new("messaging.message.id", entry.id.to_string()),
+        _ => KeyValue::new("messaging.batch.message_count", entries.len() as i64),
+    });
+    let parent = match (entries, &producers[..]) {
+        ([_], [producer]) => Context::new().with_remote_span_context(producer.clone()),
+        _ => Context::new(),
+    };
     let tracer = global::tracer("millstream");
-    let mut span =
-        tracer.span_builder(format!("process {stream}")).with_kind(SpanKind::Consumer).with_attributes(attributes);
-    let mut parent = Context::new();
-    if let Some(producer) = producer_of(entry) {
-        span = span.with_links(vec![Link::with_context(producer.clone())]);
-        parent = parent.with_remote_span_context(producer);
-    }
+    let span = tracer.span_builder(format!("process {stream}")).with_kind(SpanKind::Consumer);
+    let span = span.with_attributes(attributes).with_links(producers.into_iter().map(Link::with_context).collect());
     parent.with_span(span.start_with_context(&tracer, &parent))
 }
 

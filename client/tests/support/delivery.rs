@@ -36,8 +36,13 @@ impl Cluster {
     /// Provides entries for Consume: 1-1 with the token 1, and so on. Each has its value in the field `n`. The value `retry` was
     /// delivered before.
     pub(crate) fn provide(&self, values: &[&str]) {
+        self.provide_in("n", values);
+    }
+
+    /// The same with another field.
+    pub(crate) fn provide_in(&self, field: &'static str, values: &[&str]) {
         let entry = |(value, seq): (&&str, u64)| {
-            let fields = vec![pb::Field { name: "n".into(), value: (*value).to_owned().into() }];
+            let fields = vec![pb::Field { name: field.into(), value: (*value).to_owned().into() }];
             let delivery_count = if *value == "retry" { 2 } else { 1 };
             pb::LeasedEntry { entry: Some(pb::Entry { id: id(seq), fields }), token: seq, delivery_count }
         };

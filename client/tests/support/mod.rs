@@ -71,6 +71,8 @@ struct World {
     appended: Vec<Vec<pb::Field>>,
     /// The number of operations in each call of Batch.
     batches: Vec<usize>,
+    /// The tokens of each operation Settle in those calls.
+    settled_in_batches: Vec<Vec<u64>>,
     sessions: u64,
     /// The sequence number in the `trimmed_id` of each of the next reads.
     trims: VecDeque<u64>,
@@ -168,6 +170,10 @@ impl Cluster {
 
     pub(crate) fn batches(&self) -> Vec<usize> {
         self.world().batches.clone()
+    }
+
+    pub(crate) fn settled_in_batches(&self) -> Vec<Vec<u64>> {
+        self.world().settled_in_batches.clone()
     }
 
     pub(crate) fn connects(&self) -> Vec<String> {
@@ -582,6 +588,14 @@ impl BatchService for Node {
             let request = request.into_inner();
             let operations = request.operations;
             self.cluster.world().batches.push(operations.len());
+            for operation in &operations {
+                if let Some(Operation::Settle(settle)) = &operation.operation {
+                    self.cluster
+                        .world()
+                        .settled_in_batches
+                        .push(settle.settlements.iter().map(|it| it.token).collect());
+                }
+            }
             let zero = pb::new_entry_id::Choice::Explicit(pb::EntryId::default());
             let zero = Some(pb::NewEntryId { choice: Some(zero) });
             let mut appended = Vec::new();
