@@ -32,7 +32,7 @@ fn a_web_page_cannot_change_data() {
     });
 }
 
-/// The answer of the gRPC ports to a browser. They accept only HTTP/2, which a web page cannot make a browser use
+/// The answer of the gRPC ports to a browser. They accept gRPC only over HTTP/2, which a web page cannot make a browser use
 /// without TLS.
 #[test]
 fn the_ports_of_grpc_refuse_http_1() {
@@ -51,7 +51,7 @@ fn the_ports_of_grpc_refuse_http_1() {
             let mut page = cluster.network.connect(&address).expect("it listens");
             let line = if call.contains(" HTTP/1.1") { call.to_owned() } else { format!("{call} HTTP/1.1") };
             let head = format!(
-                "POST /{line}\r\nHost: a\r\nContent-Type: application/grpc\r\nTE: trailers\r\nContent-Length: 5\r\n\r\n"
+                "POST /{line}\r\nHost: a\r\nConnection: close\r\nContent-Type: application/grpc\r\nTE: trailers\r\nContent-Length: 5\r\n\r\n"
             );
             // An empty message, which is a complete FlushAll request.
             page.write_all(&[head.as_bytes(), &[0; 5]].concat()).await.expect("sent");
@@ -59,7 +59,9 @@ fn the_ports_of_grpc_refuse_http_1() {
             let reading = page.read_to_end(&mut answer);
             // The connection may end with or without an error.
             let _ = tokio::time::timeout(TIMEOUT, reading).await.expect("closed in time");
-            assert!(!answer.starts_with(b"HTTP/"), "{address}: {}", answer.escape_ascii());
+            let is_refused =
+                if address == peer(1) { !answer.starts_with(b"HTTP/") } else { answer.starts_with(b"HTTP/1.1 415") };
+            assert!(is_refused, "{address}: {}", answer.escape_ascii());
             assert_eq!(client.ask("XLEN s").await, ":1", "{address}");
         }
     });
