@@ -43,7 +43,7 @@ impl SettleAction {
             Self::Fail(reason) | Self::FailWithDelay(reason, _) => (pb::SettleAction::Fail, reason),
             Self::Reject(reason) => (pb::SettleAction::Reject, reason),
         };
-        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason, delay_ms }
+        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason, delay_ms, hold_tenant: false }
     }
 }
 

@@ -150,6 +150,7 @@ impl Call for pb::SettleRequest {
                 SettleAction::Release => pb::SettleAction::Release,
                 SettleAction::Fail(_) => pb::SettleAction::Fail,
                 SettleAction::Reject(_) => pb::SettleAction::Reject,
+                SettleAction::Wait { .. } => pb::SettleAction::Wait,
             };
             let id = Some(response::id(settlement.id));
             let token = public_token(settlement.token);
@@ -176,8 +177,15 @@ pub(super) fn settlements(settlements: Vec<pb::Settlement>) -> Result<Vec<Settle
             Ok(pb::SettleAction::Release) => SettleAction::Release,
             Ok(pb::SettleAction::Fail) => SettleAction::Fail(shortened_reason(&settlement.reason)),
             Ok(pb::SettleAction::Reject) => SettleAction::Reject(shortened_reason(&settlement.reason)),
+            Ok(pb::SettleAction::Wait) => SettleAction::Wait {
+                reason: shortened_reason(&settlement.reason),
+                holds_tenant: settlement.hold_tenant,
+            },
             Err(_) => return Err(unknown_value(field("action"))),
         };
+        if settlement.hold_tenant && !matches!(action, SettleAction::Wait { .. }) {
+            return Err(ApiError::invalid(field("hold_tenant"), "only for a wait"));
+        }
         let id = settlement.id.map(id).ok_or_else(|| ApiError::invalid(field("id"), "must be set"))?;
         Ok(Settlement { id, token: settlement.token.checked_sub(1), action, delay_ms: settlement.delay_ms })
     };

@@ -38,7 +38,7 @@ fn start_with(change: impl FnOnce(&mut pb::ConsumeStart)) -> Sent {
 fn settle(entry: &pb::LeasedEntry, action: pb::SettleAction, reason: &str) -> Sent {
     let id = entry.entry.as_ref().and_then(|entry| entry.id);
     let settlement =
-        pb::Settlement { id, token: entry.token, action: action.into(), reason: reason.into(), delay_ms: None };
+        pb::Settlement { id, token: entry.token, action: action.into(), reason: reason.into(), ..Default::default() };
     Sent::Settle(pb::Settlements { settlements: vec![settlement] })
 }
 

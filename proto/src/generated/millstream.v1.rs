@@ -6049,13 +6049,17 @@ pub struct Settlement {
     /// Required.
     #[prost(enumeration = "SettleAction", tag = "3")]
     pub action: i32,
-    /// For FAIL and REJECT: why. It is shortened to 1,024 bytes. A dead letter contains the last reason.
+    /// For FAIL, REJECT and WAIT: why. It is shortened to 1,024 bytes. A dead letter contains the last reason.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
-    /// Only for FAIL: retry the entry after this many milliseconds instead of its backoff, at most 30 days. The group must
-    /// have a policy.
+    /// For FAIL: retry the entry after this many milliseconds instead of its backoff. For WAIT: required, and at least 1. At most
+    /// 30 days. The group must have a policy.
     #[prost(uint64, optional, tag = "5")]
     pub delay_ms: ::core::option::Option<u64>,
+    /// Only for WAIT: the group delivers no other entry of this entry's tenant for that time either. The policy must have a field for
+    /// tenants.
+    #[prost(bool, tag = "6")]
+    pub hold_tenant: bool,
 }
 /// The confirmation of a settlement.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6842,6 +6846,9 @@ pub enum SettleAction {
     /// The delivery has failed, and the entry must not be delivered again. It becomes a dead letter; without a dead-letter
     /// stream it stays pending.
     Reject = 5,
+    /// The entry cannot be processed yet, for example after HTTP 429. It is delivered again after `delay_ms`, and keeps its place in its
+    /// ordering key. The delivery does not count, also not for the circuit breaker. The entry can still expire.
+    Wait = 6,
 }
 impl SettleAction {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6856,6 +6863,7 @@ impl SettleAction {
             Self::Release => "SETTLE_ACTION_RELEASE",
             Self::Fail => "SETTLE_ACTION_FAIL",
             Self::Reject => "SETTLE_ACTION_REJECT",
+            Self::Wait => "SETTLE_ACTION_WAIT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6867,6 +6875,7 @@ impl SettleAction {
             "SETTLE_ACTION_RELEASE" => Some(Self::Release),
             "SETTLE_ACTION_FAIL" => Some(Self::Fail),
             "SETTLE_ACTION_REJECT" => Some(Self::Reject),
+            "SETTLE_ACTION_WAIT" => Some(Self::Wait),
             _ => None,
         }
     }

@@ -6,8 +6,8 @@ use millstream_streams::{
 };
 
 use super::explanation::{
-    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME, quoted,
-    rate, time_for, trend_time,
+    CLOSE_CIRCUIT, END_HOLDS, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME,
+    quoted, rate, time_for, trend_time,
 };
 use super::words::{counted, date, duration, number};
 
@@ -47,10 +47,10 @@ pub(super) enum Letter {
 
 pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
     let id = entry.id;
-    let is_unread = entry.is_deferred
+    let can_expire = entry.is_deferred
         || matches!(
             entry.status,
-            EntryStatus::NotDelivered { .. } | EntryStatus::Pending(PendingStatus { is_unread: true, .. })
+            EntryStatus::NotDelivered { .. } | EntryStatus::Pending(PendingStatus { can_expire: true, .. })
         );
     match &entry.status {
         EntryStatus::NotAppended => Explanation::new(
@@ -68,7 +68,7 @@ pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
             format!("The group has not reached entry {id}, and will skip it: it does not match the filter."),
             "Nothing to do. If the group should process it, change the filter in the policy.",
         ),
-        _ if is_unread && let Some(reason) = entry.expiry => Explanation::new(
+        _ if can_expire && let Some(reason) = entry.expiry => Explanation::new(
             Finding::NotDelivered,
             format!(
                 "Entry {id} will not be delivered. A read that reaches it makes a dead letter with the reason {reason:?}."
@@ -102,7 +102,7 @@ fn deferred(id: EntryId, group: &GroupFacts) -> Explanation {
     let related_id = group.report.oldest_pending.map(|(id, _)| id);
     let explanation = Explanation { related_id, ..Explanation::new(Finding::Deferred, sentence, next_step) };
     let stop = group.look_ahead_stop().map(|stop| stop.sentence);
-    explanation.and(stop).and(group.rate_limit()).and(group.tenant_limit()).and(stopped(group))
+    explanation.and(stop).and(group.rate_limit()).and(group.tenant_limit()).and(group.holds()).and(stopped(group))
 }
 
 /// Says that the group is paused, or that its circuit breaker is open.
@@ -157,7 +157,7 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
 /// A limit for each value holds back only the entries that have the stage for it.
 fn waits_for_rate_limit(group: &GroupFacts) -> bool {
     let limit = group.info.policy.as_ref().and_then(|policy| policy.rate_limit.as_ref());
-    group.info.is_rate_limited && limit.is_some_and(|limit| limit.field.is_none())
+    group.info.is_rate_limited && group.tenants_on_hold == 0 && limit.is_some_and(|limit| limit.field.is_none())
 }
 
 /// Adds what keeps the group from delivering an entry that waits for a reader.
@@ -210,6 +210,23 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
             let sentence = format!("Entry {id} waits for the rate limit, which allows the next delivery in {left}.");
             Explanation::new(Finding::RateLimited, sentence, RAISE_RATE).and(group.rate_limit())
         }
+        PendingStage::TenantOnHold { until_ms } => {
+            let left = duration(until_ms.saturating_sub(group.now_ms));
+            let sentence = format!(
+                "Entry {id} waits, because a consumer has put its tenant on hold. That ends in {left} ({}).",
+                date(*until_ms)
+            );
+            Explanation::new(Finding::RateLimited, sentence, END_HOLDS)
+        }
+        PendingStage::Backoff { until_ms } if status.is_wait => {
+            let left = duration(until_ms.saturating_sub(group.now_ms));
+            let sentence = format!(
+                "Entry {id} waits at the request of its consumer, which uses up no delivery. That ends in {left} ({}).",
+                date(*until_ms)
+            );
+            let next_step = "Wait: the server delivers it again by itself. To end the wait now, release it (XNACK with SILENT and FORCE).";
+            Explanation::new(Finding::InBackoff, sentence, next_step)
+        }
         PendingStage::Backoff { until_ms } => {
             let left = duration(until_ms.saturating_sub(group.now_ms));
             let sentence = format!("Entry {id} waits for the end of its backoff, in {left} ({}).", date(*until_ms));
@@ -257,7 +274,10 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
         explanation.sentences.push(format!("It has had {deliveries}{}.", limit.unwrap_or_default()));
     }
     if let Some((consumer, reason)) = &status.failure {
-        explanation.sentences.push(last_failure(consumer.as_ref(), reason));
+        explanation.sentences.push(match consumer.as_ref().filter(|_| status.is_wait) {
+            Some(consumer) => format!("Consumer {consumer:?} asked for the last wait, with the reason {reason:?}."),
+            None => last_failure(consumer.as_ref(), reason),
+        });
         explanation.consumer = explanation.consumer.or(consumer.clone());
         explanation.reason = Some(reason.clone());
     }

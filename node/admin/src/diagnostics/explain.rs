@@ -44,6 +44,7 @@ impl Admin {
                     report: state.group_report(stream, group, now_ms)?,
                     info: state.policy_info(stream, group)?,
                     tenants_at_limit: state.tenants_at_limit(stream, group),
+                    tenants_on_hold: state.tenants_on_hold(stream, group),
                     offers_nothing: matches!(availability, Some(Ok(Availability::Nothing { .. }))),
                     consumers: Vec::new(),
                     trend: None,

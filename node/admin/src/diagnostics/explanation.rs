@@ -46,6 +46,8 @@ pub(super) struct GroupFacts {
     pub(super) info: PolicyInfo,
     /// The tenants whose entries wait because they have as many in flight as the policy allows.
     pub(super) tenants_at_limit: u64,
+    /// The tenants that consumers have put on hold.
+    pub(super) tenants_on_hold: u64,
     /// The group has consumers, and a read of new entries would find nothing.
     pub(super) offers_nothing: bool,
     /// The first consumers by name.
@@ -63,6 +65,8 @@ pub(super) struct Obstacle {
 pub(super) const RESUME: &str = "Resume the group (XGROUP RESUME).";
 pub(super) const MOVE_BACK: &str = "Move the group back to the first entry that it should process (XGROUP SETID).";
 pub(super) const RAISE_RATE: &str = "Wait, or raise the rate limit in the policy. More consumers do not help.";
+pub(super) const END_HOLDS: &str =
+    "Wait: a hold ends by itself. To end all holds now, resume the group (XGROUP RESUME).";
 pub(super) const RAISE_TENANT_LIMIT: &str = "Wait for the entries in flight, or raise the limit for each tenant in the policy. More consumers do not help. \
      Entries without the field of the tenant count as one tenant, so also check its spelling.";
 pub(super) const PREVENT_LOSS: &str = "If you have undone the trim, the entries are back, and this report ends after an hour. Otherwise \
@@ -158,6 +162,12 @@ impl GroupFacts {
             counted(breaker.failures, "failure", "failures"),
             duration(breaker.pause_ms)
         ))
+    }
+
+    /// Says how many tenants are on hold.
+    pub(super) fn holds(&self) -> Option<String> {
+        let tenants = counted(self.tenants_on_hold, "tenant is", "tenants are");
+        (0 < self.tenants_on_hold).then(|| format!("{tenants} on hold, because a consumer has asked for a wait."))
     }
 
     /// Describes the rate limit.

@@ -4,8 +4,8 @@ use millstream_proto::v1::Finding;
 use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS, PolicyInfo, RECENT_LOSS_MS};
 
 use super::explanation::{
-    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME, rate,
-    time_for, trend_time,
+    CLOSE_CIRCUIT, END_HOLDS, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME,
+    rate, time_for, trend_time,
 };
 use super::words::{counted, duration, number};
 
@@ -22,6 +22,7 @@ pub(super) fn explain(facts: &GroupFacts, warnings: impl Iterator<Item = Explana
         }
         earlier => (explanation.and(earlier), None),
     };
+    let explanation = explanation.and(facts.holds());
     let explanation = match facts.report.longest_delivery.as_ref().filter(|delivery| is_long(delivery)) {
         Some(delivery) => with_long_delivery(explanation, delivery),
         None => explanation,
@@ -104,8 +105,13 @@ fn progress(facts: &GroupFacts) -> Explanation {
     explanation
 }
 
-/// Explains a group that waits for its rate limit, or for the limit of its tenants.
+/// Explains a group that waits for its rate limit, for the limit of its tenants, or for the end of their holds.
 fn at_limit(facts: &GroupFacts) -> Option<Explanation> {
+    if 0 < facts.tenants_on_hold {
+        // While other tenants have entries, the holds are not what the group waits for.
+        let explanation = Explanation::new(Finding::RateLimited, "The group has nothing to deliver now.", END_HOLDS);
+        return facts.offers_nothing.then(|| explanation.and(facts.rate_limit()).and(facts.tenant_limit()));
+    }
     if is_rate_limited(facts) {
         let explanation = Explanation::new(Finding::RateLimited, "The group waits for its rate limit.", RAISE_RATE);
         return Some(explanation.and(facts.rate_limit()));

@@ -49,6 +49,12 @@ impl PendingRow {
                 ((class, "In flight"), format!("at {} for {}", text::name(&consumer), text::duration(held_ms)))
             }
             PendingStage::Ready => (("plain", "Ready"), "without a consumer".to_owned()),
+            PendingStage::Backoff { until_ms } if status.is_wait => {
+                (("info", "Asked to wait"), format!("for {}", text::duration(until_ms.saturating_sub(now_ms))))
+            }
+            PendingStage::TenantOnHold { until_ms } => {
+                (("info", "Tenant on hold"), format!("for {}", text::duration(until_ms.saturating_sub(now_ms))))
+            }
             PendingStage::Backoff { until_ms } => {
                 (("warn", "In backoff"), format!("retry in {}", text::duration(until_ms.saturating_sub(now_ms))))
             }

@@ -129,9 +129,15 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!settlements.is_empty(), invalid());
             require(settlements.len() <= IDS_MAX, too_large(IDS_MAX as u64));
             for settlement in settlements {
-                require(settlement.delay_ms.is_none() || matches!(settlement.action, SettleAction::Fail(_)), invalid());
+                match settlement.action {
+                    SettleAction::Wait { .. } => require(Some(1) <= settlement.delay_ms, invalid()),
+                    SettleAction::Fail(_) => {}
+                    _ => require(settlement.delay_ms.is_none(), invalid()),
+                }
                 require(settlement.delay_ms <= Some(POLICY_MS_MAX), too_large(POLICY_MS_MAX));
-                if let SettleAction::Fail(reason) | SettleAction::Reject(reason) = &settlement.action {
+                if let SettleAction::Fail(reason) | SettleAction::Reject(reason) | SettleAction::Wait { reason, .. } =
+                    &settlement.action
+                {
                     require(reason.len() <= REASON_BYTES_MAX, too_large(REASON_BYTES_MAX as u64));
                 }
             }

@@ -131,7 +131,7 @@ impl Audit {
                 {
                     if settlement.action == SettleAction::Ack {
                         self.acknowledged.insert(settlement.id);
-                    } else if settlement.action == SettleAction::Release {
+                    } else if matches!(settlement.action, SettleAction::Release | SettleAction::Wait { .. }) {
                         self.deliveries.entry(settlement.id).and_modify(|count| *count = count.saturating_sub(1));
                     }
                 }

@@ -7,7 +7,7 @@ use crate::groups::Reader;
 use crate::policy::Failure;
 
 impl Reader<'_, '_> {
-    /// Makes a dead letter of a new or waiting entry if it must not be delivered any more, and returns true then.
+    /// Makes a dead letter of an entry if it must not be delivered any more, and returns true then.
     pub(crate) fn expire(&mut self, id: EntryId, fields: &Fields) -> bool {
         let policy = self.group.policy.as_ref().unwrap();
         let text = policy.deadline_field.as_ref().and_then(|name| value_of(fields, name)).filter(|it| !it.is_empty());

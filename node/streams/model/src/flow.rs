@@ -74,13 +74,26 @@ impl Flow {
     }
 
     /// Ends those that are over, and returns their number.
-    pub(crate) fn end_waits(&mut self, now_ms: u64) -> u64 {
+    pub(crate) fn end_waits(&mut self, has_rate_for_values: bool, now_ms: u64) -> u64 {
         let before = self.deadlines_ms().len();
         self.probe_ms = self.probe_ms.filter(|probe_ms| now_ms < *probe_ms);
         for bucket in self.buckets.values_mut() {
             bucket.is_blocked &= u128::from(now_ms) * NANOS_PER_MILLI < bucket.next_ns;
         }
+        self.buckets.retain(|_, bucket| bucket.is_blocked || !bucket.is_held || has_rate_for_values);
+        self.buckets.values_mut().for_each(|bucket| bucket.is_held &= bucket.is_blocked);
         (before - self.deadlines_ms().len()) as u64
+    }
+
+    pub(crate) fn hold(&mut self, value: u64, until_ms: u64) {
+        let bucket = self.buckets.entry(Some(value)).or_default();
+        bucket.next_ns = bucket.next_ns.max(u128::from(until_ms) * NANOS_PER_MILLI);
+        (bucket.is_blocked, bucket.is_held) = (true, true);
+    }
+
+    /// Returns false if no value was held.
+    pub(crate) fn end_holds(&mut self) -> bool {
+        0 < self.buckets.extract_if(.., |_, bucket| bucket.is_held).count()
     }
 
     pub(crate) fn close_circuit(&mut self) {
@@ -91,7 +104,7 @@ impl Flow {
     /// Keeps the used deliveries when the rate limit changes, but waits for at most one period.
     pub(crate) fn change_rate(&mut self, old: &RateLimit, new: &RateLimit, now_ms: u64) {
         let ((old_interval, old_start), (interval, start)) = (pace(old, now_ms), pace(new, now_ms));
-        for bucket in self.buckets.values_mut() {
+        for bucket in self.buckets.values_mut().filter(|bucket| !bucket.is_held) {
             let next_ns = start + bucket.next_ns.saturating_sub(old_start) * interval / old_interval;
             bucket.next_ns = next_ns.min(u128::from(now_ms + new.period_ms) * NANOS_PER_MILLI);
             bucket.is_blocked &= u128::from(now_ms) * NANOS_PER_MILLI < bucket.next_ns;

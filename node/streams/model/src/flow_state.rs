@@ -25,6 +25,8 @@ pub struct Bucket {
     pub(crate) next_ns: u128,
     /// A timer ends the wait.
     pub(crate) is_blocked: bool,
+    /// A consumer has asked for that wait.
+    pub(crate) is_held: bool,
 }
 
 /// When a ready entry has its turn.

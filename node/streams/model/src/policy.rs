@@ -3,7 +3,7 @@
 use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX, SAME_CLAIM_MS};
 use millstream_streams::*;
 
-use crate::flow::{is_coherent, with_jitter};
+use crate::flow::{is_coherent, turn_field, with_jitter};
 use crate::flow_state::Flow;
 use crate::outcome::{Step, invalid};
 use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
@@ -14,7 +14,7 @@ use crate::unread::partition_fields;
 pub(crate) struct Failure<'a> {
     pub(crate) mode: NackMode,
     pub(crate) reason: &'a str,
-    /// Replaces the backoff.
+    /// Replaces the backoff. With [`NackMode::Silent`] it makes a wait.
     pub(crate) delay_ms: Option<u64>,
     /// The consumer did not report it.
     pub(crate) is_loss: bool,
@@ -70,7 +70,7 @@ impl Group {
             && let Some(owner) = &pending.consumer
         {
             let reason = "claimed while in flight".to_owned();
-            (pending.is_repeated_loss, pending.is_claim) = (earlier.is_some(), true);
+            (pending.is_repeated_loss, pending.is_claim, pending.is_wait) = (earlier.is_some(), true, false);
             let consumer = match earlier {
                 Some(earlier) if claimer == Some(owner) => earlier,
                 _ => owner.to_string(),
@@ -201,18 +201,20 @@ impl Group {
             return;
         }
         let pause_ms = delay_ms.or(self.backoff_ms(count).map(|pause_ms| with_jitter(policy, pause_ms, id, count)));
+        let is_wait = mode == NackMode::Silent && delay_ms.is_some();
         let wait = match (mode, pause_ms) {
             _ if self.is_exhausted(count) || mode == NackMode::Fatal => Wait::DeadLetter,
+            (_, Some(pause_ms)) if is_wait => Wait::Backoff(self.now_ms + pause_ms),
             (NackMode::Fail, Some(pause_ms)) if delay_ms != Some(0) => Wait::Backoff(self.now_ms + pause_ms),
             _ => Wait::Reader,
         };
-        let keeps_loss = mode == NackMode::Silent && self.silent_consumer(id).is_some();
+        let keeps_failure = mode == NackMode::Silent && (self.silent_consumer(id).is_some() || before.is_wait);
         let pending = self.find_mut(id).unwrap();
         pending.wait = Some(wait);
-        if keeps_loss && wait == Wait::Reader {
+        if keeps_failure && wait == Wait::Reader {
             return;
         }
-        (pending.is_repeated_loss, pending.is_claim) = (is_repeated_loss, false);
+        (pending.is_repeated_loss, pending.is_claim, pending.is_wait) = (is_repeated_loss, false, is_wait);
         let consumer = before.consumer.as_ref().map(ToString::to_string);
         let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);
@@ -342,7 +344,10 @@ impl Model {
         match (&old.rate_limit, &new.rate_limit) {
             (old, new) if old == new => {}
             (Some(old), Some(new)) if old.field == new.field => group.flow.change_rate(old, new, self.clock_ms),
-            _ => group.flow.buckets.clear(),
+            _ => group.flow.buckets.retain(|_, bucket| bucket.is_held),
+        }
+        if turn_field(&old) != turn_field(&new) {
+            group.flow.end_holds();
         }
         group.flow.must_reclassify |= fields(&old) != fields(&new) && !group.waiting.is_empty();
         if !group.ranges.is_empty() {
@@ -457,7 +462,9 @@ impl Model {
         let PauseGroup { stream, group, paused } = command;
         let found = self.named_group(stream, group)?;
         let closes_circuit = !paused && found.is_circuit_open();
-        let changed = found.paused != *paused || closes_circuit;
+        let is_switched = found.paused != *paused;
+        let ends_holds = !paused && self.group_mut(stream, group).unwrap().flow.end_holds();
+        let changed = is_switched || closes_circuit || ends_holds;
         if closes_circuit {
             self.group_mut(stream, group).unwrap().flow.close_circuit();
         }
@@ -497,6 +504,10 @@ impl Model {
         if group.policy.is_none() && settlements.iter().any(|settlement| settlement.delay_ms.is_some()) {
             return Err(invalid().into());
         }
+        let holds = |it: &Settlement| matches!(it.action, SettleAction::Wait { holds_tenant: true, .. });
+        if group.policy.as_ref().and_then(turn_field).is_none() && settlements.iter().any(holds) {
+            return Err(invalid().into());
+        }
         for Settlement { id, token, action, delay_ms } in settlements {
             let own = group.find(*id).filter(|pending| pending.consumer.as_ref() == Some(consumer));
             let is_stale = own.is_some_and(|pending| token.is_some_and(|token| token != pending.token));
@@ -515,6 +526,14 @@ impl Model {
                     group.find_mut(*id).unwrap().delivered_ms = now_ms;
                     group.sort();
                     continue;
+                }
+                SettleAction::Wait { reason, holds_tenant } => {
+                    self.corners.reach("policy: a consumer asked for a wait");
+                    if let Some(place) = group.find(*id).unwrap().place.filter(|_| *holds_tenant) {
+                        self.corners.reach("policy: a tenant was put on hold");
+                        group.flow.hold(place.value, now_ms + delay_ms.unwrap());
+                    }
+                    (NackMode::Silent, reason.as_str())
                 }
                 SettleAction::Release => (NackMode::Silent, "released"),
                 SettleAction::Fail(reason) => (NackMode::Fail, reason.as_str()),
@@ -568,6 +587,7 @@ impl Model {
             let overtaken = next.filter(|it| id < it.id && it.wait == Some(Wait::Reader) && it.failure.is_none());
             let is_first = overtaken.map(|it| it.wait = Some(Wait::Key)).is_some();
             group.enqueue(entry);
+            group.find_mut(id).unwrap().is_redriven = true;
             if is_first {
                 group.find_mut(id).unwrap().wait = Some(Wait::Reader);
             }
@@ -591,7 +611,8 @@ impl Model {
     ) {
         let Ok(mut group) = self.group(stream, name).cloned() else { return };
         let now_ms = self.clock_ms;
-        let waits = group.flow.end_waits(now_ms);
+        let rate_field = group.policy.as_ref().and_then(|policy| policy.rate_limit.as_ref()?.field.as_ref());
+        let waits = group.flow.end_waits(rate_field.is_some(), now_ms);
         if 0 < waits {
             self.corners.reach("policy: a wait for the circuit breaker or the rate limit ended");
             fired.backoffs += waits;

@@ -201,6 +201,12 @@ impl Reader<'_, '_> {
         if self.group.give_up_if_exhausted(id, self.corners) {
             return true;
         }
+        let is_back_from_wait = |it: &Pending| it.is_wait && it.wait.is_some() && !it.is_redriven;
+        if self.group.find(id).is_some_and(is_back_from_wait) && self.expire(id, &fields) {
+            self.corners.reach("policy: an entry expired after a wait");
+            self.has_expired = true;
+            return true;
+        }
         let is_suspect = self.group.is_suspect_if_claimed(id);
         if is_suspect && (selected.has_others || !selected.entries.is_empty()) {
             selected.close();

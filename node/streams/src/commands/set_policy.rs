@@ -144,7 +144,8 @@ impl Apply for PauseGroup {
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let has_closed_circuit = !self.paused && group.limits_mut().close_circuit();
-        let changed = has_closed_circuit || group.limits().is_paused() != self.paused;
+        let has_ended_holds = !self.paused && group.end_holds();
+        let changed = has_closed_circuit || has_ended_holds || group.limits().is_paused() != self.paused;
         if changed {
             group.limits_mut().set_paused(self.paused);
             stream.touch(context.index);

@@ -6,6 +6,7 @@ use crate::encoding::digest::Summary;
 use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_AT_QUOTA, REASON_BYTES_MAX};
 use crate::stream::group::moves::retries::Retry;
 use crate::stream::group::note::RELEASED;
+use crate::stream::group::policy::Policy;
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -36,8 +37,8 @@ pub struct Settlement {
     pub token: Option<u64>,
     #[n(2)]
     pub action: SettleAction,
-    /// Only with [`SettleAction::Fail`], and in a group with a policy: the milliseconds until the retry, instead of the backoff.
-    /// At most [`POLICY_MS_MAX`].
+    /// The milliseconds until the next delivery: at most [`POLICY_MS_MAX`], and only in a group with a policy. With
+    /// [`SettleAction::Fail`] it replaces the backoff. [`SettleAction::Wait`] needs at least 1.
     #[n(3)]
     pub delay_ms: Option<u64>,
 }
@@ -60,6 +61,15 @@ pub enum SettleAction {
     /// The delivery has failed for this reason, and the entry must not be delivered again.
     #[n(4)]
     Reject(#[n(0)] String),
+    /// The entry cannot be processed yet. The delivery does not count, and is no failure.
+    #[n(5)]
+    Wait {
+        #[n(0)]
+        reason: String,
+        /// The other entries of its tenant wait as long. The policy must have a field for tenants.
+        #[n(1)]
+        holds_tenant: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -80,8 +90,23 @@ fn beginning(text: &str, bytes_max: usize) -> &str {
 }
 
 impl Settle {
-    fn has_delay(&self) -> bool {
-        self.settlements.iter().any(|settlement| settlement.delay_ms.is_some())
+    pub(crate) fn needs_newest_level(&self) -> bool {
+        self.settlements.iter().any(|settlement| matches!(settlement.action, SettleAction::Wait { .. }))
+    }
+
+    /// Refuses what the group's policy cannot do.
+    fn check_policy(&self, policy: Option<&Policy>) -> Result<(), Refusal> {
+        let has_tenants = policy.is_some_and(|policy| policy.turn_field().is_some());
+        for Settlement { action, delay_ms, .. } in &self.settlements {
+            if delay_ms.is_some() && policy.is_none() {
+                return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy"));
+            }
+            if matches!(action, SettleAction::Wait { holds_tenant: true, .. }) && !has_tenants {
+                let problem = "needs a policy with a field for tenants: fairness, or a rate limit for each value";
+                return Err(Refusal::invalid("settlements.hold_tenant", problem));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -90,7 +115,7 @@ impl SettleAction {
         match self {
             SettleAction::Ack | SettleAction::Extend => "",
             SettleAction::Release => RELEASED,
-            SettleAction::Fail(reason) | SettleAction::Reject(reason) => reason,
+            SettleAction::Fail(reason) | SettleAction::Reject(reason) | SettleAction::Wait { reason, .. } => reason,
         }
     }
 }
@@ -111,8 +136,17 @@ impl Apply for Settle {
         let longest = longest.ok_or_else(|| Refusal::invalid("settlements", "at least one is needed"))?;
         Refusal::check_limit("settlements.reason", longest as u64, REASON_BYTES_MAX as u64)?;
         for Settlement { action, delay_ms, .. } in &self.settlements {
-            if delay_ms.is_some() && !matches!(action, SettleAction::Fail(_)) {
-                return Err(Refusal::invalid("settlements.delay_ms", "only for a failure that is retried"));
+            match (action, delay_ms) {
+                (SettleAction::Wait { .. }, None | Some(0)) => {
+                    return Err(Refusal::invalid("settlements.delay_ms", "a wait needs at least 1 ms"));
+                }
+                (SettleAction::Wait { .. } | SettleAction::Fail(_), _) | (_, None) => {}
+                _ => {
+                    return Err(Refusal::invalid(
+                        "settlements.delay_ms",
+                        "only for a failure that is retried, or a wait",
+                    ));
+                }
             }
             Refusal::check_limit("settlements.delay_ms", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
         }
@@ -133,9 +167,7 @@ impl Apply for Settle {
         let is_at_quota = context.state.keyspace.room_in_quota(&self.stream) == Some(0);
         let reason_bytes_max = if is_at_quota { REASON_BYTES_AT_QUOTA } else { REASON_BYTES_MAX };
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
-        if group.policy().is_none() && self.has_delay() {
-            return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
-        }
+        self.check_policy(group.policy())?;
         let consumer = group.consumers().number(&self.consumer);
         let (mut released, mut has_outdated) = (0, false);
         let settle = |Settlement { id, token, action, delay_ms }: &Settlement| {
@@ -146,6 +178,7 @@ impl Apply for Settle {
             {
                 return false;
             }
+            let reason = beginning(action.reason(), reason_bytes_max);
             let mode = match action {
                 SettleAction::Ack => {
                     let is_outdated = rules.outdates_deliveries && group.queue().replays(*id);
@@ -156,12 +189,16 @@ impl Apply for Settle {
                     (rules.extend_lease)(group, pending, now_ms);
                     return true;
                 }
+                SettleAction::Wait { holds_tenant, .. } => {
+                    group.postpone(pending, reason, delay_ms.unwrap_or(0), *holds_tenant, now_ms);
+                    released += 1;
+                    return true;
+                }
                 SettleAction::Release => NackMode::Silent,
                 SettleAction::Fail(_) => NackMode::Fail,
                 SettleAction::Reject(_) => NackMode::Fatal,
             };
             let retry = delay_ms.map_or(mode.retry(), Retry::After);
-            let reason = beginning(action.reason(), reason_bytes_max);
             (rules.fail_by_report)(group, *id, mode.count(pending.delivery_count), reason, retry, now_ms);
             released += 1;
             true

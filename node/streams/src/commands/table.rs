@@ -262,8 +262,8 @@ macro_rules! command_table {
                         "key group consumer id ..."),
                 spec("xfail", -6, "write fast @stream", Parse(policy::xfail, policy::settled_reply))
                     .keys(FIRST, WRITE)
-                    .docs("stream", "0.3.0", "Millstream only: reports that deliveries have failed, with a reason.",
-                        "key group consumer reason [FATAL] [DELAY ms:integer] id ..."),
+                    .docs("stream", "0.3.0", "Millstream only: reports that deliveries have failed or must wait, with a reason.",
+                        "key group consumer reason [FATAL] [DELAY ms:integer] [WAIT ms:integer] [HOLDTENANT] id ..."),
             ]
             /// Returns dead letters to their group.
             32 "redrive" redrive::Redrive => Redriven,

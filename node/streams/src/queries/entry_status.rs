@@ -3,7 +3,7 @@
 use super::groups::estimate_count;
 use crate::state::State;
 use crate::stream::group::Group;
-use crate::stream::group::note::Stage;
+use crate::stream::group::note::{Note, Stage};
 use crate::stream::group::pending::Pending;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
@@ -43,6 +43,10 @@ pub struct PendingStatus {
     pub is_unread: bool,
     /// Its tenant has as many entries in flight as the policy allows.
     pub is_tenant_at_limit: bool,
+    /// The last delivery has not failed: its consumer has asked for a wait.
+    pub is_wait: bool,
+    /// A read checks its deadline before it delivers it.
+    pub can_expire: bool,
 }
 
 /// What a pending entry waits for. Times are milliseconds since the Unix epoch.
@@ -62,6 +66,10 @@ pub enum PendingStage {
     },
     /// It is ready, but the group or its value may deliver nothing before this time.
     RateLimited {
+        until_ms: u64,
+    },
+    /// It is ready, but a consumer has put its tenant on hold until this time.
+    TenantOnHold {
         until_ms: u64,
     },
     Held {
@@ -112,6 +120,8 @@ impl State {
         let offset = self.time_offset();
         let note = group.queue().note(pending.id);
         let (stage, class) = group.queue().stage(pending.id).unzip();
+        let (turns, value) = (&group.queue().index().turns, group.queue().value_of(pending.id));
+        let is_unread = group.unread().waiting(pending.id).is_some();
         let stage = match (group.consumers().owner_name(pending), stage) {
             (Some(consumer), _) => PendingStage::InFlight {
                 consumer: consumer.clone(),
@@ -119,6 +129,9 @@ impl State {
                 lease_end_ms: group.limits().lease_end_ms(pending).map(|end_ms| offset.to_unix(end_ms)),
             },
             (None, None | Some(Stage::Delivered | Stage::Ready)) => match group.rate_limited_until_ms(pending.id) {
+                Some(until_ms) if value.is_some_and(|value| turns.bucket(value).is_held) => {
+                    PendingStage::TenantOnHold { until_ms: offset.to_unix(until_ms) }
+                }
                 Some(until_ms) => PendingStage::RateLimited { until_ms: offset.to_unix(until_ms) },
                 None => PendingStage::Ready,
             },
@@ -136,14 +149,13 @@ impl State {
             stage,
             delivery_count,
             failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
-            is_redriven: note.is_some_and(|note| note.copy.is_some() && !note.is_kept),
+            is_redriven: note.is_some_and(Note::is_redriven),
             is_kept: note.is_some_and(|note| note.is_kept),
             is_suspect: group.is_suspect(pending.id),
-            is_unread: group.unread().waiting(pending.id).is_some(),
-            is_tenant_at_limit: group
-                .queue()
-                .value_of(pending.id)
-                .is_some_and(|value| group.queue().index().turns.is_at_limit(value)),
+            is_unread,
+            is_tenant_at_limit: value.is_some_and(|value| turns.is_at_limit(value)),
+            is_wait: failure.is_some_and(|failure| failure.is_wait),
+            can_expire: is_unread || note.is_some_and(Note::can_expire),
         }
     }
 }

@@ -40,7 +40,7 @@ pub struct PolicyInfo {
     #[n(9)]
     #[cbor(with = "codec::flag", has_nil)]
     pub is_circuit_open: bool,
-    /// Entries of the group or of a value wait for the rate limit.
+    /// Entries of the group or of a value wait for the rate limit, or a tenant is on hold.
     #[n(10)]
     #[cbor(with = "codec::flag", has_nil)]
     pub is_rate_limited: bool,
@@ -133,6 +133,11 @@ impl State {
     /// The number of tenants whose entries wait because they have as many in flight as the policy allows.
     pub fn tenants_at_limit(&self, stream: &StreamName, group: &GroupName) -> u64 {
         self.keyspace.find_group(stream, group).map_or(0, |(_, group)| group.queue().index().turns.count_at_limit())
+    }
+
+    /// The number of tenants that consumers have put on hold.
+    pub fn tenants_on_hold(&self, stream: &StreamName, group: &GroupName) -> u64 {
+        self.keyspace.find_group(stream, group).map_or(0, |(_, group)| group.queue().index().turns.held_count())
     }
 
     /// Returns true if a consumer that finds no entries now could get one that is appended next.

@@ -20,7 +20,9 @@ pub fn check<E>(
             let mut needed = settle.settlements.iter().map(|settlement| match settlement.action {
                 SettleAction::Ack => const { named("xack") },
                 SettleAction::Extend => const { named("xextend") },
-                SettleAction::Release | SettleAction::Fail(_) | SettleAction::Reject(_) => const { named("xfail") },
+                SettleAction::Release | SettleAction::Fail(_) | SettleAction::Reject(_) | SettleAction::Wait { .. } => {
+                    const { named("xfail") }
+                }
             });
             // A command has many settlements, but only three permissions.
             let mut checked = Vec::new();

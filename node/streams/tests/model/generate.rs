@@ -573,22 +573,29 @@ impl Generator {
         let there = model.streams.get(&stream);
         let pending = there.and_then(|there| there.groups.get(&group)).map_or(&[][..], |group| &group.pending);
         let consumer = pending.last().and_then(|last| last.consumer.clone()).unwrap_or(consumer);
+        let policy = there.and_then(|there| there.groups.get(&group)?.policy.as_ref());
+        let has_tenants = policy.is_some_and(|policy| policy.turn_field().is_some());
         let mut settlements = Vec::new();
         for other in self.ids(there) {
             let random = &mut self.random;
             let known = (!pending.is_empty() && !random.once_in(8)).then(|| random.pick(pending));
             let token = known.as_ref().map_or(0, |known| known.token) + u64::from(random.once_in(6));
             let reason = "?".repeat(random.weighted(&[(50, 2), (1, REASON_BYTES_MAX + 1)]));
+            let holds_tenant = random.once_in(if has_tenants { 2 } else { 50 });
             let action = random.weighted(&[
                 (2, SettleAction::Ack),
                 (2, SettleAction::Extend),
                 (1, SettleAction::Release),
                 (4, SettleAction::Fail(reason.clone())),
-                (1, SettleAction::Reject(reason)),
+                (1, SettleAction::Reject(reason.clone())),
+                (2, SettleAction::Wait { reason, holds_tenant }),
             ]);
             let (id, token) = (known.map_or(other, |known| known.id), random.seldom(2, |_| token));
-            let is_delayed = random.once_in(if matches!(action, SettleAction::Fail(_)) { 6 } else { 200 });
-            let delay_ms = is_delayed.then(|| random.pick(&[0, 5, 30, 200]));
+            let delay_ms = match action {
+                SettleAction::Wait { .. } if !random.once_in(50) => Some(random.pick(&[1, 5, 30, 200])),
+                SettleAction::Fail(_) => random.seldom(6, |random| random.pick(&[0, 5, 30, 200])),
+                _ => random.seldom(200, |random| random.pick(&[0, 5, 30, 200])),
+            };
             settlements.push(Settlement { id, token, action, delay_ms });
         }
         Settle { stream, group, consumer, settlements }

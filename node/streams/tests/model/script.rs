@@ -351,6 +351,8 @@ fn tell(text: &mut String, command: &Command) {
                         SettleAction::Release => "release",
                         SettleAction::Fail(_) => "fail",
                         SettleAction::Reject(_) => "reject",
+                        SettleAction::Wait { holds_tenant: false, .. } => "wait",
+                        SettleAction::Wait { holds_tenant: true, .. } => "hold",
                     };
                     line.key(action, token.map_or(id.to_string(), |token| format!("{id}/{token}")))
                 },

@@ -430,6 +430,7 @@ impl Command {
             Command::SetRecurring(set) => set.declarer.is_some(),
             Command::CreateCluster(_) | Command::DeclareQueue(_) => true,
             Command::SetPolicy(set) => set.needs_newest_level(),
+            Command::Settle(settle) => settle.needs_newest_level(),
             Command::ConfigureStream(configure) => configure.retention.is_some_and(is_sparing),
             Command::SetDefaults(SetDefaults { defaults: Some(defaults), .. }) => {
                 defaults.retention.is_some_and(is_sparing)

@@ -222,7 +222,7 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Selects an entry, unless it was deleted or has no deliveries left. Returns false at the end of the reply.
+    /// Selects an entry, unless it was deleted, has expired or has no deliveries left. Returns false at the end of the reply.
     fn take(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
         if !budget.examine() {
             return Ok(false);
@@ -237,6 +237,9 @@ impl<'a> Selection<'a> {
                 group.queue_mut().free_key(id);
             }
             Some(_) if group.give_up_if_exhausted(id, self.now_ms) => {}
+            Some(_) if let Some(reason) = group.expiry_after_wait(id, &mut self.cursor, self.clock)? => {
+                self.expire(group, id, reason);
+            }
             Some(_) if is_suspect && !(self.is_alone && self.taken.is_empty()) => {
                 self.count = self.taken.len();
                 return Ok(false);

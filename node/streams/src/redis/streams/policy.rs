@@ -139,14 +139,29 @@ pub(crate) fn xfail(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Ca
     let names = (arguments.stream()?, arguments.group()?, arguments.consumer()?);
     let reason = str::from_utf8(arguments.next()?).map_err(|_| ErrorReply::err("the reason must be UTF-8"))?;
     let reason = shortened_reason(reason);
-    let action =
-        if arguments.take_option("FATAL", 1) { SettleAction::Reject(reason) } else { SettleAction::Fail(reason) };
-    let mut delay_ms = None;
-    if arguments.take_option("DELAY", 2) {
-        delay_ms =
-            Some(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("DELAY must not be negative"))?);
+    let is_fatal = arguments.take_option("FATAL", 1);
+    let delay_ms = milliseconds(arguments, "DELAY")?;
+    let wait_ms = milliseconds(arguments, "WAIT")?;
+    let holds_tenant = arguments.take_option("HOLDTENANT", 1);
+    let action = match wait_ms {
+        Some(_) if is_fatal || delay_ms.is_some() => {
+            return Err(ErrorReply::err("WAIT cannot be combined with FATAL or DELAY"));
+        }
+        Some(_) => SettleAction::Wait { reason, holds_tenant },
+        None if holds_tenant => return Err(ErrorReply::err("HOLDTENANT must follow WAIT and its milliseconds")),
+        None if is_fatal => SettleAction::Reject(reason),
+        None => SettleAction::Fail(reason),
+    };
+    settle(names, &action, delay_ms.or(wait_ms), arguments, encode)
+}
+
+/// The value of an option, if that is next.
+fn milliseconds(arguments: &mut Arguments<'_>, option: &'static str) -> Parsed<Option<u64>> {
+    if !arguments.take_option(option, 2) {
+        return Ok(None);
     }
-    settle(names, &action, delay_ms, arguments, encode)
+    let negative = |_| ErrorReply::err(format!("{option} must not be negative"));
+    Ok(Some(u64::try_from(arguments.integer()?).map_err(negative)?))
 }
 
 fn settle(

@@ -34,7 +34,7 @@ row_kind! {
     15 "Note" NoteKey { group: u64, id: EntryId } => Note,
     [
         "stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "failure.is_repeated_loss",
-        "failure.is_claim", "copy", "place", "is_kept", "began_ms", "replay",
+        "failure.is_claim", "failure.is_wait", "copy", "place", "is_kept", "began_ms", "replay",
     ]
 }
 
@@ -116,6 +116,10 @@ pub(crate) struct Failure {
     #[n(4)]
     #[cbor(with = "codec::flag", has_nil)]
     pub(crate) is_claim: bool,
+    /// The delivery has not failed: its consumer has asked for a wait.
+    #[n(5)]
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) is_wait: bool,
 }
 
 impl Note {
@@ -128,6 +132,17 @@ impl Note {
         matches!(self.stage, Stage::Ready | Stage::Held)
             && (self.failure.is_none() && self.copy.is_none())
             && (self.key.is_some() || self.place.is_some())
+    }
+
+    pub(crate) fn is_redriven(&self) -> bool {
+        self.copy.is_some() && !self.is_kept
+    }
+
+    /// Returns true if the entry is in a wait that its consumer has asked for, or back from one, and is not redriven.
+    pub(crate) fn can_expire(&self) -> bool {
+        matches!(self.stage, Stage::Ready | Stage::Backoff(_))
+            && self.failure.as_ref().is_some_and(|it| it.is_wait)
+            && !self.is_redriven()
     }
 
     /// Returns false if the note only records an earlier failure, a place or an extension.

@@ -18,7 +18,7 @@ use crate::types::pair_order::order_by_pair;
 const EXPIRIES_MAX: usize = 2;
 
 row_kind! {
-    24 "Bucket" BucketKey { group: u64, value: u64 } => Bucket, ["next_ns", "is_blocked"]
+    24 "Bucket" BucketKey { group: u64, value: u64 } => Bucket, ["next_ns", "is_blocked", "is_held"]
 }
 
 /// Determines when a ready entry is delivered. The numbers are stored, so their derivation must never change.
@@ -47,6 +47,7 @@ pub(crate) struct Turns {
     by_time: CowSet<(u64, u64)>,
     /// The values of the blocked buckets by the end of that, in milliseconds.
     blocked: CowSet<(u64, u64)>,
+    held_count: u64,
 }
 
 impl Turns {
@@ -58,6 +59,7 @@ impl Turns {
         buckets: TrackedMap::new(),
         by_time: CowSet::new(),
         blocked: CowSet::new(),
+        held_count: 0,
     };
 
     /// The number of ready entries.
@@ -68,6 +70,11 @@ impl Turns {
     /// The number of values whose use of a rate limit is remembered.
     pub(crate) fn bucket_count(&self) -> u64 {
         self.buckets.items().len() as u64
+    }
+
+    /// The number of values that consumers have put on hold.
+    pub(crate) fn held_count(&self) -> u64 {
+        self.held_count
     }
 
     /// Estimates how many entries can be delivered now. It is 0 only if none can.
@@ -188,6 +195,8 @@ impl Turns {
     fn index_bucket(&mut self, value: u64, old: Option<Bucket>, new: Option<Bucket>) {
         old.into_iter().for_each(|old| _ = self.by_time.remove(&(old.next_ns, value)));
         new.into_iter().for_each(|new| _ = self.by_time.insert((new.next_ns, value)));
+        let [was_held, is_held] = [old, new].map(|bucket| u64::from(bucket.is_some_and(|it| it.is_held)));
+        self.held_count = self.held_count + is_held - was_held;
         let [old_ms, new_ms] = [old, new].map(|bucket| bucket?.blocked_until_ms());
         if old_ms != new_ms {
             old_ms.into_iter().for_each(|until_ms| _ = self.blocked.remove(&(until_ms, value)));
@@ -212,15 +221,27 @@ impl Turns {
         }
     }
 
+    /// Blocks a value until a time in milliseconds of the state's clock.
+    pub(super) fn hold(&mut self, value: u64, until_ms: u64) {
+        self.set_bucket(value, Some(self.bucket(value).held_until(until_ms)));
+        if RATE_VALUES_MAX < self.by_time.len()
+            && let Some(&(_, oldest)) = self.by_time.first()
+        {
+            self.set_bucket(oldest, None);
+        }
+    }
+
     /// When the first blocked value may deliver again, in milliseconds of the state's clock.
     pub(crate) fn deadline_ms(&self) -> Option<u64> {
         self.blocked.first().map(|(until_ms, _)| *until_ms)
     }
 
-    /// Unblocks the first value if its time has come, and returns true then.
-    pub(super) fn unblock_first(&mut self, now_ms: u64) -> bool {
+    /// Unblocks the first value if its time has come, and returns true then. Without a rate limit, nothing else would remove the
+    /// bucket of a hold.
+    pub(super) fn unblock_first(&mut self, has_rate_limit: bool, now_ms: u64) -> bool {
         let Some(&(_, value)) = self.blocked.first().filter(|(until_ms, _)| *until_ms <= now_ms) else { return false };
-        self.set_bucket(value, Some(Bucket { is_blocked: false, ..self.bucket(value) }));
+        let Bucket { next_ns, is_held, .. } = self.bucket(value);
+        self.set_bucket(value, (has_rate_limit || !is_held).then_some(Bucket { next_ns, ..Bucket::default() }));
         true
     }
 
@@ -230,9 +251,11 @@ impl Turns {
         }
     }
 
-    pub(super) fn clear_buckets(&mut self) {
-        while let Some(&(_, value)) = self.by_time.first() {
-            self.set_bucket(value, None);
+    pub(super) fn remove_buckets(&mut self, is_removed: impl Fn(&Bucket) -> bool) {
+        for (&value, bucket) in &self.buckets.items().clone() {
+            if is_removed(bucket) {
+                self.set_bucket(value, None);
+            }
         }
     }
 

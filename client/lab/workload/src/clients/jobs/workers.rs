@@ -123,7 +123,14 @@ fn settlement(Id { ms, seq }: Id, token: u64, action: SettleAction) -> pb::Settl
     let has_reason = matches!(action, SettleAction::Fail | SettleAction::Reject);
     let reason = if has_reason { format!("attempt {token}") } else { String::new() };
     let delay_ms = (action == SettleAction::Fail && token.is_multiple_of(4)).then_some(token % 300);
-    pb::Settlement { id: Some(pb::EntryId { ms, seq }), token, action: action.into(), reason, delay_ms }
+    pb::Settlement {
+        id: Some(pb::EntryId { ms, seq }),
+        token,
+        action: action.into(),
+        reason,
+        delay_ms,
+        hold_tenant: false,
+    }
 }
 
 /// A worker that does not know about policies: it reads, claims, acknowledges and releases until the drain.

@@ -242,10 +242,11 @@ impl Limits {
         if !is_over(self.deadline_ms(turns)) {
             return false;
         }
+        let has_rate_limit = self.rate_limit(true).is_some();
         match self.flow_mut() {
             Some(flow) if is_over(flow.circuit.paused_until_ms) => flow.circuit.paused_until_ms = None,
             Some(flow) if is_over(flow.bucket.blocked_until_ms()) => flow.bucket.is_blocked = false,
-            _ => return turns.unblock_first(now_ms),
+            _ => return turns.unblock_first(has_rate_limit, now_ms),
         }
         true
     }

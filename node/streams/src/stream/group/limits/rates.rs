@@ -17,10 +17,11 @@ impl Limits {
 
     /// When the rate limit next lets an entry through, in milliseconds of the state's clock; `None` if it does now.
     pub(crate) fn rate_limited_until_ms(&self, turns: &Turns, value: Option<u64>) -> Option<u64> {
-        self.flow()?.bucket.blocked_until_ms().or_else(|| turns.bucket(value?).blocked_until_ms())
+        let of_value = value.and_then(|value| turns.bucket(value).blocked_until_ms());
+        self.flow().and_then(|flow| flow.bucket.blocked_until_ms()).max(of_value)
     }
 
-    /// Returns true if entries of the group or of a value wait for the rate limit.
+    /// Returns true if entries of the group or of a value wait for the rate limit, or for the end of a hold.
     pub(crate) fn is_rate_limited(&self, turns: &Turns) -> bool {
         self.flow().is_some_and(|flow| flow.bucket.is_blocked) || turns.deadline_ms().is_some()
     }
@@ -44,7 +45,7 @@ impl Limits {
 
     /// Forgets what the group and its values have used of the rate limit.
     pub(crate) fn clear_buckets(&mut self, turns: &mut Turns) {
-        turns.clear_buckets();
+        turns.remove_buckets(|bucket| !bucket.is_held);
         if self.flow().is_some()
             && let Some(flow) = self.flow_mut()
         {

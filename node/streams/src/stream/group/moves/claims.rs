@@ -85,6 +85,7 @@ impl Group {
             deliveries: pending.delivery_count,
             is_repeated_loss: earlier.is_some(),
             is_claim: true,
+            is_wait: false,
         };
         self.queue.change_note(pending.id, |note| Note { failure: Some(Box::new(failure)), ..note });
     }

@@ -8,3 +8,4 @@ mod reading;
 mod replay;
 pub(crate) mod retries;
 mod turn_order;
+mod waits;

@@ -15,6 +15,9 @@ impl Group {
     pub(crate) fn set_policy(&mut self, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
         let old = self.policy().cloned().unwrap_or_default();
         self.change_policy(policy, now_ms)?;
+        if policy.is_some_and(|new| new.turn_field() != old.turn_field()) {
+            self.end_holds();
+        }
         self.limits.postpone_shorter_leases(old.lease_ms, now_ms);
         if policy.is_some_and(|new| new.filter != old.filter) && 0 < self.unread().waiting_count() {
             self.limits.set_reclassify_after(Some(EntryId::MIN));

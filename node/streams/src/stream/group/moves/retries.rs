@@ -20,6 +20,8 @@ pub(crate) enum Retry {
     AfterBackoff,
     /// After this many milliseconds.
     After(u64),
+    /// After this many milliseconds. The consumer has asked for the wait, so it is no failure.
+    Wait(u64),
     /// Only for the rules of 0.5.0: after the backoff. All deliveries with this number count as one failure for the circuit breaker.
     WithBatch(u64),
     /// After the backoff. The consumer has not reported the failure, so all its deliveries count once for the circuit breaker.
@@ -86,15 +88,16 @@ impl Group {
         }
         let before = self.pending.get(id).copied();
         let owner = before.and_then(|pending| self.consumers.owner_name(&pending)).cloned();
+        let has_failed = owner.is_some() && !matches!(retry, Retry::Now | Retry::Wait(_));
         // While everything fails, a failure says nothing about the entry.
-        let is_excused =
-            owner.is_some() && self.limits.is_circuit_open() && !matches!(retry, Retry::Now | Retry::Never);
+        let is_excused = has_failed && self.limits.is_circuit_open() && retry != Retry::Never;
         let delivery_count = delivery_count.saturating_sub(is_excused.into());
         let after = |pause_ms: u64| Stage::Backoff(now_ms.saturating_add(pause_ms));
         let stage = match retry {
             Retry::Never => Stage::Dead,
             _ if policy.is_exhausted(delivery_count) => Stage::Dead,
             Retry::Now | Retry::After(0) => Stage::Ready,
+            Retry::Wait(delay_ms) => after(delay_ms),
             Retry::After(delay_ms) if !crate::mutant!(RetryDelayIgnored) => after(delay_ms),
             Retry::After(_) | Retry::AfterBackoff | Retry::WithBatch(_) | Retry::Lost => {
                 policy.backoff_of_entry_ms(id, delivery_count).map_or(Stage::Ready, after)
@@ -109,7 +112,7 @@ impl Group {
         if matches!(note.stage, Stage::Held | Stage::Dead) {
             return;
         }
-        if owner.is_some() && retry != Retry::Now {
+        if has_failed {
             self.limits.count(|counters| &mut counters.failed);
             if is_for_breaker {
                 self.limits.note_failure(if let Retry::WithBatch(batch) = retry { Some(batch) } else { None }, now_ms);
@@ -117,24 +120,27 @@ impl Group {
         }
         let consumer = owner.or_else(|| note.failure.take()?.consumer);
         let deliveries = before.map_or(0, |pending| pending.delivery_count);
-        let failure = Failure { consumer, reason: reason.to_owned(), deliveries, is_repeated_loss, is_claim: false };
+        let is_wait = matches!(retry, Retry::Wait(_));
+        let failure =
+            Failure { consumer, reason: reason.to_owned(), deliveries, is_repeated_loss, is_claim: false, is_wait };
         self.queue.set_note(id, Some(Note { stage, failure: Some(Box::new(failure)), began_ms: None, ..note }));
     }
 
     /// As [`Group::fail`] for a consumer's report. An entry that the consumer has not tried stays what it was: a suspect that waits behind
-    /// a slow handler is still delivered alone.
+    /// a slow handler is still delivered alone, and an entry that has waited can still expire.
     pub(crate) fn fail_by_report(&mut self, id: EntryId, delivery_count: u64, reason: &str, retry: Retry, now_ms: u64) {
-        let loss = if retry == Retry::Now { self.queue.silent_failure(id).cloned() } else { None };
+        let earlier = || self.queue.silent_failure(id).or_else(|| self.queue.last_wait(id)).cloned();
+        let earlier = if retry == Retry::Now { earlier() } else { None };
         self.fail(id, delivery_count, reason, retry, now_ms);
-        if let Some(loss) = loss
+        if let Some(earlier) = earlier
             && let Some(note) = self.queue.note(id).filter(|note| note.stage == Stage::Ready).cloned()
         {
-            self.queue.set_note(id, Some(Note { failure: Some(Box::new(loss)), ..note }));
+            self.queue.set_note(id, Some(Note { failure: Some(Box::new(earlier)), ..note }));
         }
     }
 
-    /// Makes a dead letter of a new or waiting entry. Its ordering key is free at once. That is no failed delivery, so neither the
-    /// circuit breaker nor a rate limit counts it.
+    /// Makes a dead letter of an entry that no consumer has. The ordering key of one that is not pending is free at once. That is no
+    /// failed delivery, so neither the circuit breaker nor a rate limit counts it.
     pub(crate) fn expire(&mut self, id: EntryId, reason: &str) {
         self.queue.forget_waiting(id);
         // Only a backoff depends on the time.

@@ -1,4 +1,4 @@
-//! Entries that must not get their first delivery after a deadline.
+//! Entries that must not get their first delivery, or the one after a wait, after a deadline.
 //!
 //! No timer watches them. A read checks an entry when it would deliver it, and makes a dead letter of it instead.
 

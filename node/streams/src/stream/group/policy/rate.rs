@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::encoding::codec;
 use crate::encoding::tracked::RowValue;
 use crate::limits::RATE_TOLERANCE_MS;
 
@@ -36,6 +37,10 @@ pub(crate) struct Bucket {
     /// Entries wait for that time, so a timer is set, and readers do not ask until it has fired.
     #[n(1)]
     pub(crate) is_blocked: bool,
+    /// It is blocked because a consumer has asked for that, so it needs no rate limit, and outlasts a change of one.
+    #[n(2)]
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) is_held: bool,
 }
 
 impl RowValue for Bucket {
@@ -45,6 +50,11 @@ impl RowValue for Bucket {
 }
 
 impl Bucket {
+    /// A bucket that is held until a time in milliseconds of the state's clock, or as long as this one.
+    pub(crate) fn held_until(self, until_ms: u64) -> Bucket {
+        Bucket { next_ns: self.next_ns.max(until_ms.saturating_mul(NANOS_PER_MILLI)), is_blocked: true, is_held: true }
+    }
+
     /// When the bucket stops being blocked, in milliseconds of the state's clock.
     pub(crate) fn blocked_until_ms(&self) -> Option<u64> {
         self.is_blocked.then(|| self.next_ns.div_ceil(NANOS_PER_MILLI))
@@ -78,11 +88,18 @@ impl RateLimit {
     /// A bucket that has used as many deliveries of this limit as `bucket` has of an earlier one. The next delivery waits for at most
     /// one period, so that the burst of a much higher limit does not stop the group for hours.
     pub(crate) fn take_over(&self, earlier: &RateLimit, bucket: Bucket, now_ms: u64) -> Bucket {
+        if bucket.is_held {
+            return bucket;
+        }
         let used_ns = u128::from(bucket.next_ns.saturating_sub(earlier.earliest_ns(now_ms)));
         let used_ns = used_ns * u128::from(self.interval_ns()) / u128::from(earlier.interval_ns());
         let latest_ns = now_ms.saturating_add(self.period_ms).saturating_mul(NANOS_PER_MILLI);
         let next_ns = (u128::from(self.earliest_ns(now_ms)) + used_ns).min(latest_ns.into()) as u64;
-        Bucket { next_ns, is_blocked: bucket.is_blocked && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns }
+        Bucket {
+            next_ns,
+            is_blocked: bucket.is_blocked && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns,
+            is_held: false,
+        }
     }
 
     /// The bucket after some deliveries. `has_more`: further entries wait.
@@ -90,6 +107,6 @@ impl RateLimit {
         let deliveries = if crate::mutant!(RateCountsReads) { deliveries.min(1) } else { deliveries };
         let spent_ns = self.interval_ns().saturating_mul(deliveries);
         let next_ns = bucket.next_ns.max(self.earliest_ns(now_ms)).saturating_add(spent_ns);
-        Bucket { next_ns, is_blocked: has_more && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns }
+        Bucket { next_ns, is_blocked: has_more && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns, is_held: false }
     }
 }

@@ -113,6 +113,11 @@ impl Queue {
         failure.filter(|it| it.is_claim || [LEASE_EXPIRED, CONSUMER_DELETED].contains(&it.reason.as_str()))
     }
 
+    /// The end of an entry's last delivery, if its consumer has asked for a wait.
+    pub(crate) fn last_wait(&self, id: EntryId) -> Option<&Failure> {
+        self.note(id)?.failure.as_deref().filter(|failure| failure.is_wait)
+    }
+
     /// When a delivery began, in milliseconds of the state's clock.
     pub(crate) fn began_ms(&self, pending: &Pending) -> u64 {
         self.note(pending.id).and_then(|note| note.began_ms).unwrap_or(pending.delivered_ms)
@@ -257,7 +262,7 @@ impl Queue {
         }
         let ids: Vec<_> = self.notes().map(|(id, _)| *id).collect();
         ids.into_iter().for_each(|id| drop(self.set_note(id, None)));
-        self.turns_mut().clear_buckets();
+        self.turns_mut().remove_buckets(|_| true);
         self.set_tenant_limit(None);
     }
 

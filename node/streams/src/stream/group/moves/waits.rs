@@ -1,0 +1,46 @@
+//! Waits that a consumer asks for, because an entry cannot be processed yet.
+
+use super::retries::Retry;
+use crate::encoding::block::BlockError;
+use crate::stream::entries::Cursor;
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::expiry::DeadlineClock;
+use crate::types::entry_id::EntryId;
+
+impl Group {
+    /// Ends a delivery as if it had not happened. The entry, and if requested its tenant, then waits for `delay_ms`.
+    pub(crate) fn postpone(&mut self, pending: Pending, reason: &str, delay_ms: u64, holds_tenant: bool, now_ms: u64) {
+        if holds_tenant && let Some(value) = self.queue.value_of(pending.id) {
+            self.queue.turns_mut().hold(value, now_ms.saturating_add(delay_ms));
+        }
+        self.fail(pending.id, pending.delivery_count.saturating_sub(1), reason, Retry::Wait(delay_ms), now_ms);
+    }
+
+    /// Lets all held tenants have turns again. Returns false if none was held.
+    pub(crate) fn end_holds(&mut self) -> bool {
+        let has_holds = 0 < self.queue.index().turns.held_count();
+        if has_holds {
+            self.queue.turns_mut().remove_buckets(|bucket| bucket.is_held);
+        }
+        has_holds
+    }
+
+    /// Why an entry that is back from a wait must not be delivered. Waits use up no deliveries, so only its deadline ends them. A
+    /// redriven entry has none.
+    pub(crate) fn expiry_after_wait(
+        &self,
+        id: EntryId,
+        cursor: &mut Cursor<'_>,
+        clock: DeadlineClock,
+    ) -> Result<Option<&'static str>, BlockError> {
+        let Some(note) = self.queue.note(id).filter(|note| note.can_expire()) else { return Ok(None) };
+        Ok(match &note.copy {
+            Some(fields) => self.limits.expiry_reason(id, fields.packed(), clock),
+            None => {
+                let entry = cursor.get_outlined(id, || self.outlined_fields())?;
+                entry.and_then(|entry| self.limits.expiry_reason(id, entry.packed(), clock))
+            }
+        })
+    }
+}
