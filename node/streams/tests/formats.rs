@@ -14,6 +14,7 @@ mod key_field;
 mod quotas;
 mod schedules;
 mod upgrade;
+mod waits;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -147,6 +147,31 @@ fn a_tenant_at_its_limit_is_named_and_its_entries_count_once() {
 }
 
 #[test]
+fn a_wait_and_a_hold_are_not_shown_as_failures() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 tenant a", "XADD s 2 tenant a", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g FAIRBY tenant", READ_ONE]).await;
+        for wrong in ["FATAL WAIT 5", "DELAY 5 WAIT 5", "HOLDTENANT", "WAIT -1"] {
+            assert!(redis.ask(&format!("XFAIL s g ada busy {wrong} 1")).await.contains("WAIT"), "{wrong}");
+        }
+        prepare(redis, &["XFAIL s g ada busy WAIT 3600000 HOLDTENANT 1"]).await;
+        check(
+            &cluster,
+            Some(1),
+            Finding::InBackoff,
+            &["uses up no delivery", "the last wait, with the reason \"busy\""],
+        )
+        .await;
+        check(&cluster, Some(2), Finding::RateLimited, &["has put its tenant on hold", "XGROUP RESUME"]).await;
+        check(&cluster, None, Finding::RateLimited, &["1 tenant is on hold"]).await;
+        prepare(redis, &["XGROUP RESUME s g"]).await;
+        check(&cluster, Some(2), Finding::Ready, &[]).await;
+    });
+}
+
+#[test]
 fn a_stopped_look_ahead_is_named_before_the_rate_limit() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -15,5 +15,6 @@ mod rebuilds;
 mod repetitions;
 mod retentions;
 mod trims;
+mod waits;
 mod work;
 mod workers;

@@ -1,0 +1,174 @@
+//! Waits that a consumer asks for.
+
+use millstream_streams_model::Model;
+
+use crate::jobs::Jobs;
+
+fn checked(options: &str) -> Jobs {
+    Jobs::checked_by(Some(Model::default()), &format!("DEADLETTER dead {options}"))
+}
+
+#[test]
+fn a_wait_uses_up_no_delivery_and_does_not_open_the_breaker() {
+    let mut jobs = checked("MAXDELIVERIES 1 BREAKER 1 60000");
+    jobs.add(1, "n 1");
+    for _ in 0..5 {
+        assert_eq!(jobs.read("ada", 9), [1]);
+        jobs.run("XFAIL s g ada busy WAIT 500 1");
+        jobs.wait(400);
+        jobs.restart();
+        assert!(jobs.read("ada", 9).is_empty());
+        jobs.wait(200);
+    }
+    let info = jobs.info();
+    assert_eq!((info.counters.failed, info.is_circuit_open, jobs.length("dead")), (0, false, 0));
+}
+
+#[test]
+fn a_wait_keeps_the_deliveries_of_earlier_failures() {
+    let mut jobs = checked("BACKOFF 0 0 MAXDELIVERIES 2");
+    jobs.add(1, "n 1");
+    for report in ["down", "busy WAIT 10", "down"] {
+        assert_eq!(jobs.read("ada", 9), [1]);
+        jobs.run(&format!("XFAIL s g ada {report} 1"));
+        jobs.wait(100);
+    }
+    assert_eq!(jobs.length("dead"), 1);
+}
+
+#[test]
+fn the_entry_keeps_its_place_in_its_key() {
+    let mut jobs = checked("ORDERBY key");
+    jobs.add(2, "key a");
+    jobs.add(1, "key b");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.run("XFAIL s g ada busy WAIT 500 1");
+    assert_eq!(jobs.drain(9), [3]);
+    jobs.wait(600);
+    assert_eq!(jobs.drain(9), [1, 2]);
+}
+
+#[test]
+fn the_entry_expires_after_a_wait_unless_it_is_redriven() {
+    for options in ["", " ORDERBY key", " FAIRBY key"] {
+        let mut jobs = checked(&format!("DEADLINE until{options}"));
+        jobs.add(1, &format!("key a until {}", jobs.now_ms + 1_000));
+        for _ in 0..2 {
+            assert_eq!(jobs.read("ada", 9), [1]);
+            jobs.run("XFAIL s g ada busy WAIT 600 1");
+            jobs.wait(610);
+            jobs.restart();
+        }
+        assert!(jobs.read("ada", 9).is_empty());
+        jobs.wait(100);
+        let reasons: Vec<_> = jobs.dead_letters().into_iter().map(|(id, _, reason)| (id, reason)).collect();
+        assert_eq!(reasons, [(1, "expired".to_owned())]);
+        jobs.run("XREDRIVE dead s g");
+        assert_eq!(jobs.read("ada", 9), [1]);
+        jobs.run("XFAIL s g ada busy WAIT 10 1");
+        jobs.wait(100);
+        assert_eq!(jobs.drain(9), [1]);
+    }
+}
+
+#[test]
+fn a_release_after_a_wait_does_not_cancel_the_deadline() {
+    let mut jobs = checked("DEADLINE until");
+    jobs.add(1, &format!("until {}", jobs.now_ms + 1_000));
+    jobs.read("ada", 9);
+    jobs.run("XFAIL s g ada busy WAIT 10 1");
+    jobs.wait(100);
+    assert_eq!(jobs.read("ada", 9), [1]);
+    jobs.run("XNACK s g SILENT IDS 1 1");
+    jobs.wait(1_000);
+    assert!(jobs.read("ada", 9).is_empty());
+    assert_eq!(jobs.info().counters.expired, Some(1));
+}
+
+fn with_held_tenant(options: &str) -> Jobs {
+    let mut jobs = checked(options);
+    jobs.add(1, "tenant a");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.run("XFAIL s g ada busy WAIT 60000 HOLDTENANT 1");
+    jobs.add(1, "tenant a");
+    jobs.add(1, "tenant b");
+    assert_eq!(jobs.drain(9), [3]);
+    jobs
+}
+
+#[test]
+fn a_hold_stops_only_its_tenant_and_outlasts_a_restart_and_a_new_rate() {
+    let policies =
+        ["FAIRBY tenant", "RATE 1000 1000 RATEBY tenant", "RATE 500 1000 RATEBY tenant", "FAIRBY tenant RATE 900 1000"];
+    for (first, second) in policies.into_iter().flat_map(|first| policies.map(|second| (first, second))) {
+        let mut jobs = with_held_tenant(first);
+        jobs.restart();
+        jobs.run(&format!("XGROUP POLICY s g {second}"));
+        jobs.wait(59_000);
+        assert!(jobs.read("ada", 9).is_empty(), "{first}, then {second}");
+        jobs.wait(1_100);
+        assert_eq!(jobs.drain(9), [1, 2], "{first}, then {second}");
+        assert!(!jobs.info().is_rate_limited);
+    }
+}
+
+#[test]
+fn a_resume_and_another_tenant_field_end_a_hold() {
+    for command in ["XGROUP RESUME s g", "XGROUP POLICY s g PRIORITY urgency"] {
+        let mut jobs = with_held_tenant("FAIRBY tenant");
+        jobs.run(command);
+        assert_eq!(jobs.drain(9), [2], "{command}");
+        jobs.run("XNACK s g SILENT IDS 1 1 FORCE");
+        assert_eq!(jobs.drain(9), [1], "{command}");
+    }
+}
+
+#[test]
+fn healthy_tenants_do_not_wait_for_dead_endpoints() {
+    let mut jobs = Jobs::new("FAIRBY tenant MAXDELIVERIES 3 DEADLETTER dead BREAKER 5 60000");
+    let is_dead = |id: u64| (id - 1) % 100 < 25;
+    let mut waits = 0;
+    for second in 0..120 {
+        for tenant in 0..100 {
+            jobs.add(1, &format!("tenant {tenant}"));
+        }
+        let mut done = Vec::new();
+        while let ids @ [_, ..] = &jobs.read("ada", 10)[..] {
+            for &id in ids {
+                if is_dead(id) {
+                    jobs.run(&format!("XFAIL s g ada refused WAIT 10000 HOLDTENANT {id}"));
+                    waits += 1;
+                } else {
+                    jobs.ack(&[id]);
+                    done.push(id);
+                }
+            }
+        }
+        done.sort_unstable();
+        assert!(done.into_iter().eq(second * 100 + 26..=second * 100 + 100), "second {second}");
+        jobs.wait(1_000);
+    }
+    // The 3,000 entries of the dead endpoints cost a few attempts for each tenant and hold.
+    assert!(waits <= 25 * 12 * 3, "{waits}");
+    assert_eq!((jobs.length("dead"), jobs.info().is_circuit_open), (0, false));
+}
+
+#[test]
+fn an_impossible_wait_is_refused_and_changes_nothing() {
+    let mut jobs = checked("LEASE 60000");
+    jobs.add(1, "n 1");
+    jobs.read("ada", 9);
+    for (options, problem) in
+        [("WAIT 0", "at least 1 ms"), ("WAIT 5 HOLDTENANT", "a field for tenants"), ("WAIT 2592000001", "delay_ms")]
+    {
+        let refusal = jobs.refusal(&format!("XFAIL s g ada busy {options} 1"));
+        assert!(refusal.contains(problem), "{refusal}");
+    }
+    assert_eq!(jobs.info().in_flight, 1);
+}
+
+#[test]
+fn only_a_wait_needs_the_finished_upgrade() {
+    assert!(crate::support::redis_command(0, "XFAIL s g ada busy WAIT 5 1").needs_newest_level());
+    assert!(!crate::support::redis_command(0, "XFAIL s g ada busy DELAY 5 1").needs_newest_level());
+}
