@@ -12,7 +12,7 @@ class Examples(Case):
     def test_readme(self):
         text = (ROOT / "client/python/README.md").read_text()
         examples = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-        producer, keys, worker, results, reading, settings, async_worker, other_calls = examples
+        producer, keys, worker, results, bulk, waiting, reading, settings, async_worker, other_calls = examples
         self.assertLessEqual(len(worker.splitlines()), 10)
 
         def output(program, stop_after_lines=0):
@@ -38,3 +38,15 @@ class Examples(Case):
         [invoice] = self.client.read("invoices", wait=PATIENCE)
         [reminder] = self.client.list_scheduled("reminders")
         self.assertEqual((invoice.text("order"), reminder.fields), (str(order), invoice.fields))
+
+        for cents in (5, "many", 7):
+            self.client.append("sales", {"cents": cents})
+        self.start(sys.executable, "-c", bulk)
+        [total], [letter] = self.client.read("totals", wait=PATIENCE), self.client.read("sales:dead", wait=PATIENCE)
+        self.assertEqual((total["cents"], letter["cents"]), ("12", "many"))
+
+        self.client.declare_queue("webhooks", "senders")
+        self.client.append("webhooks", {"customer": "c-17"})
+        self.start(sys.executable, "-c", waiting)
+        until(lambda: self.client.get_policy("webhooks", "senders").in_backoff)
+        self.assertEqual(self.client.get_policy("webhooks", "senders").failed, 0)

@@ -157,6 +157,21 @@ class Processes(Case):
         """
         self.assertEqual((self.execute(program, PATCH).split(), self.numbers()), (["True"] * 3, [0, 1, 2, 3]))
 
+    def test_a_handler_for_many_entries_works_under_gevent(self):
+        self.set_policy()
+        self.fill(3)
+        program = """
+            def handle(deliveries):
+                print(len(deliveries))
+                if len(deliveries) == 3:
+                    raise m.Reject
+                if deliveries[-1]["n"] == "2":
+                    consumer.stop()
+            consumer = m.Consumer(client, stream, "g", handle, bulk=100)
+            consumer.run()
+        """
+        self.assertEqual((self.execute(program, PATCH).split(), self.info().in_flight), (["3", "2", "1"], 0))
+
     def test_consumers_and_producers_work_under_gevent(self):
         self.set_policy()
         program = """

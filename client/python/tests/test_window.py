@@ -33,17 +33,20 @@ class Sizes(unittest.TestCase):
 class Shrinking(unittest.IsolatedAsyncioTestCase):
     """The test takes the part of the node. An entry's token is its number."""
 
-    async def start(self, failing=()):
+    async def start(self, failing=(), error=None, **options):
         async def handle(delivery):
             if delivery.token in failing:
-                raise m.Retry(0)
+                raise error or m.Retry(0)
             if delivery.token >= 100:
                 await asyncio.Event().wait()
+
+        async def handle_bulk(deliveries):
+            await handle(deliveries[0])
 
         self.responses, self.limits, self.released, self.acknowledged = asyncio.Queue(), [], [], []
         client = m.AsyncClient(unused_address())
         self.addAsyncCleanup(client.close)
-        consumer = m.AsyncConsumer(client, "s", "g", handle)
+        consumer = m.AsyncConsumer(client, "s", "g", handle_bulk if options else handle, **options)
         consumer._loop = asyncio.get_running_loop()
         serving = asyncio.create_task(consumer._serve(mock.Mock(send=self.note, receive=self.responses.get), 3600))
         self.addCleanup(serving.cancel)
@@ -80,6 +83,19 @@ class Shrinking(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((self.limits, self.released), ([4, 8, 0], [102, 103, 104]))
         await self.confirm_releases(104)
         self.assertEqual(self.limits, [4, 8, 0, 2])
+
+    async def test_a_wait_shrinks_the_window_only_if_it_holds_the_tenant(self):
+        for hold_tenant, expected in [(False, ([4, 8], [])), (True, ([4, 8, 0], [102, 103]))]:
+            await self.start(failing=[7], error=m.Wait(1, hold_tenant=hold_tenant))
+            await self.deliver(*range(1, 7))
+            await self.deliver(7, 100, 101, 102, 103)
+            self.assertEqual((self.limits, self.released), expected)
+
+    @mock.patch.multiple("millstream._consumer", JOIN_SECONDS=3600, MESSAGE_SETTLEMENTS_MAX=4)
+    async def test_the_acknowledgements_of_one_call_stay_in_one_message(self):
+        await self.start(bulk=3)
+        await self.deliver(*range(1, 13))
+        self.assertEqual(self.acknowledged, [[1, 2, 3], [4, 5, 6], [7, 8, 9], [10, 11, 12]])
 
     @mock.patch("millstream._consumer.JOIN_SECONDS", 3600)
     async def test_acknowledgements_share_a_message_until_they_are_as_many_as_the_waiting_entries(self):

@@ -24,7 +24,7 @@ from ._errors import (
     TrimmedError,
     UnavailableError,
 )
-from ._handler import Reject, Retry
+from ._handler import Reject, Retry, Wait
 from ._json import json_fields
 from ._options import Options, Tls
 from ._producer import AsyncProducer
@@ -90,6 +90,7 @@ __all__ = [
     "Tls",
     "TrimmedError",
     "UnavailableError",
+    "Wait",
     "json_fields",
 ]
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
 from google.protobuf.message import Message
 
@@ -179,6 +179,7 @@ class Consumer:
     exits, and its result is ignored. It can look at `Delivery.cancelled` to end early.
     """
 
+    @overload
     def __init__(
         self,
         client: Client,
@@ -186,6 +187,40 @@ class Consumer:
         group: str,
         handler: Callable[[Delivery], object],
         *,
+        bulk: None = None,
+        name: str | None = None,
+        concurrency: int = 1,
+        max_entries: int | None = None,
+        max_bytes: int = 16 << 20,
+        grace: float = 30.0,
+        handler_timeout: float | None = None,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        client: Client,
+        stream: str,
+        group: str,
+        handler: Callable[[list[Delivery]], object],
+        *,
+        bulk: int,
+        name: str | None = None,
+        concurrency: int = 1,
+        max_entries: int | None = None,
+        max_bytes: int = 16 << 20,
+        grace: float = 30.0,
+        handler_timeout: float | None = None,
+    ) -> None: ...
+
+    def __init__(
+        self,
+        client: Client,
+        stream: str,
+        group: str,
+        handler: Callable[[Delivery], object] | Callable[[list[Delivery]], object],
+        *,
+        bulk: int | None = None,
         name: str | None = None,
         concurrency: int = 1,
         max_entries: int | None = None,
@@ -198,9 +233,9 @@ class Consumer:
         if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
             raise invalid("handler", "must not be a generator function, whose body would never run")
 
-        def handle(delivery: Delivery) -> object:
+        def handle(argument: Any) -> object:
             # The entry must not be acknowledged if the work was never started.
-            if inspect.iscoroutine(result := handler(delivery)):
+            if inspect.iscoroutine(result := handler(argument)):
                 result.close()
                 raise TypeError("the handler returned a coroutine; use AsyncConsumer")
             return result
@@ -211,13 +246,16 @@ class Consumer:
                 delivery = following
             return result
 
-        def run_in_thread(delivery: Delivery) -> Awaitable[object]:
+        def run_in_thread(argument: Any) -> Awaitable[object]:
             if (tracing := client._inner._tracing) is not None:
-                # The span belongs to the task, so each entry needs its own.
-                return self._workers.run(tracing.bind(functools.partial(handle, delivery)))
+                # The span belongs to the task, so each call needs its own.
+                return self._workers.run(tracing.bind(functools.partial(handle, argument)))
+            if bulk is not None:
+                # The entries of a call already share the way to the loop and back.
+                return self._workers.run(functools.partial(handle, argument))
             task = asyncio.current_task()
             assert task is not None
-            return self._workers.run(lambda: handle_several(delivery, lambda: self._inner._take_next(task)))
+            return self._workers.run(lambda: handle_several(argument, lambda: self._inner._take_next(task)))
 
         self._workers: Workers
         self._inner = AsyncConsumer(
@@ -225,6 +263,7 @@ class Consumer:
             stream,
             group,
             run_in_thread,
+            bulk=bulk,
             name=name,
             concurrency=concurrency,
             max_entries=max_entries,

@@ -10,18 +10,19 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Any, TypeGuard, overload
 
 from . import _convert as convert
 from ._batch import Batch
 from ._client import AsyncClient
 from ._errors import AccessDeniedError, ClosedError, DecodeError, OutcomeUnknownError, Reason, UnavailableError, encoding, invalid
 from ._failure import Failure, needs_newer_nodes, pauses
-from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, returns_only_constants
-from ._result import describe, problem_of, store
+from ._handler import Reject, Retry, Wait, blocking_handler, is_error, reason_of, returns_only_constants
+from ._result import describe, problem_of, store, was_stored_before
 from ._sharing import SharedCalls
 from ._transport import Stream
-from ._types import Action, Delivery, Settlement
+from ._types import Action, Delivery, Outcomes, Settlement
 from ._window import ENTRIES_MAX, Window
 from .v1 import delivery_service_pb2 as pb
 
@@ -30,6 +31,9 @@ log = logging.getLogger("millstream")
 PATH = "/millstream.v1.DeliveryService/Consume"
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
+# The most entries for one call of a handler, and the longest time for which the first of them waits for the others.
+BULK_MAX = 1_000
+GATHER_SECONDS = 0.05
 # The longest time for which an acknowledgement waits for others. A message costs as much as several fast handlers.
 JOIN_SECONDS = 0.005
 # If an entry has waited this long for a handler, the window returns to its base, and the entries beyond that go to others.
@@ -40,22 +44,37 @@ STALL_SECONDS = 2.0
 REPORT_SECONDS = 8.0
 CLOSE_SECONDS = 1.0
 
+# Entries without a handler, with the times of their arrival.
+_Waiting = deque[tuple[Delivery, float]]
+
 
 def _mark_cancelled(delivery: Delivery) -> None:
     # A delivery is frozen for handlers, but this is the only way to reach one that runs in a thread.
-    object.__setattr__(delivery, "cancelled", True)
+    convert.set_cancelled(delivery, True)
 
 
 def _default_name() -> str:
     return f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}"
 
 
+def _open_outcomes(deliveries: list[Delivery]) -> Outcomes:
+    outcomes = Outcomes()
+    for delivery in deliveries:
+        convert.set_outcomes(delivery, outcomes)
+    return outcomes
+
+
 @dataclass(slots=True)
 class _Place:
     """What the task of a handler works on. That of a blocking handler can go on to further entries."""
 
-    delivery: Delivery
+    deliveries: list[Delivery]
+    outcomes: Outcomes
     started_at: float
+    # The entries are a half of an earlier call.
+    is_half: bool
+    # After a failure, or a wait that holds a tenant.
+    shrinks_window: bool = False
     time_limit: asyncio.TimerHandle | None = None
 
 
@@ -68,8 +87,13 @@ class AsyncConsumer:
 
     If the handler returns a `Batch`, its entries are stored atomically with the acknowledgement. Returning an exception
     is like raising it. Other values are ignored.
+
+    With `bulk`, the handler gets a list of entries, and `Delivery.fail` gives one of them its own outcome. A Retry or Wait that
+    it raises applies to all. After any other exception, a timeout or a refused Batch, it is called again with each half of the
+    list, down to single entries. So it can see an entry several times in one delivery.
     """
 
+    @overload
     def __init__(
         self,
         client: AsyncClient,
@@ -77,6 +101,40 @@ class AsyncConsumer:
         group: str,
         handler: Callable[[Delivery], Awaitable[object]],
         *,
+        bulk: None = None,
+        name: str | None = None,
+        concurrency: int = 1,
+        max_entries: int | None = None,
+        max_bytes: int = 16 << 20,
+        grace: float = 30.0,
+        handler_timeout: float | None = None,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        client: AsyncClient,
+        stream: str,
+        group: str,
+        handler: Callable[[list[Delivery]], Awaitable[object]],
+        *,
+        bulk: int,
+        name: str | None = None,
+        concurrency: int = 1,
+        max_entries: int | None = None,
+        max_bytes: int = 16 << 20,
+        grace: float = 30.0,
+        handler_timeout: float | None = None,
+    ) -> None: ...
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        stream: str,
+        group: str,
+        handler: Callable[[Delivery], Awaitable[object]] | Callable[[list[Delivery]], Awaitable[object]],
+        *,
+        bulk: int | None = None,
         name: str | None = None,
         concurrency: int = 1,
         max_entries: int | None = None,
@@ -92,6 +150,9 @@ class AsyncConsumer:
         Handlers get `grace` seconds after `stop`.
 
         After `handler_timeout` seconds, the delivery fails, its handler is cancelled, and another one takes its place.
+
+        `bulk` is the most entries for one call of the handler, 1 to 1,000. A call starts with fewer 50 ms after the first has
+        arrived. `concurrency` and `handler_timeout` apply to calls, and the consumer holds `bulk` times as many entries.
         """
         if not callable(handler):
             raise invalid("handler", "must be callable")
@@ -101,13 +162,18 @@ class AsyncConsumer:
         # The process for which the default name was made.
         self._named_in = os.getpid() if name is None else None
         self._client, self._tracing = client, client._tracing
-        self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
+        self._transport, self._timeout = client._transport, client.options.timeout
+        self._handler: Callable[[Any], Awaitable[object]] = handler
+        if isinstance(bulk, bool):
+            raise invalid("bulk", "must be the number of entries for one call")
+        self._is_bulk = bulk is not None
+        self._call_entries = 1 if bulk is None else convert.check_count("bulk", bulk, BULK_MAX)
         self._concurrency = convert.check_count("concurrency", concurrency, ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
         self._handler_timeout = None if handler_timeout is None else convert.check_seconds("handler_timeout", handler_timeout)
         if max_entries is not None:
             convert.check_count("max_entries", max_entries, ENTRIES_MAX)
-        self._window = Window(concurrency, max_entries)
+        self._window = Window(concurrency, max_entries, self._call_entries)
         with encoding(stream=stream, group=group, name=name):
             self._start = pb.ConsumeStart(
                 stream=stream,
@@ -124,13 +190,16 @@ class AsyncConsumer:
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
         self._changed = asyncio.Event()
-        # With the times of their arrival.
-        self._waiting: deque[tuple[Delivery, float]] = deque()
+        self._waiting: _Waiting = deque()
+        # The halves of calls that have failed. They start first, and only a stop releases them: at the node, the entries would
+        # join others again, and the bad one might never be found.
+        self._halves: deque[_Waiting] = deque()
+        self._gathering: asyncio.TimerHandle | None = None
+        # The size of the last message with entries, divided by their number.
+        self._entry_bytes = 0.0
         self._running: dict[asyncio.Task[None], _Place] = {}
         # Handlers that were cancelled and have not ended. They take no place, and their results are ignored.
         self._abandoned: set[asyncio.Task[None]] = set()
-        # The tokens of deliveries that have failed, until their handlers give up their places.
-        self._failed: set[int] = set()
         # The most unsettled entries, which are fewer than the window while the handlers are slow, and what the node was told.
         self._limit = self._sent_limit = self._window.size
         # The window is closed until a node confirms the release of its surplus. Later entries would overtake the released ones.
@@ -203,7 +272,7 @@ class AsyncConsumer:
             try:
                 await self._close(connection)
             finally:
-                tasks = [connection, stopping, *self._storing.values(), *self._shared_calls.tasks]
+                tasks = [connection, stopping, *set(self._storing.values()), *self._shared_calls.tasks]
                 for task in tasks:
                     task.cancel()
                 await asyncio.gather(*tasks, return_exceptions=True)
@@ -226,7 +295,9 @@ class AsyncConsumer:
         if not self._stopping.is_set():
             self._stopping.set()
             self._send(pb.ConsumeRequest(drain=True))
-            self._release_waiting()
+            while self._halves:
+                self._release(self._halves.popleft())
+            self._release(self._waiting)
 
     def _stop_for_close(self) -> None:
         """Ends the consumer when its client begins to close, because its handlers can no longer use producers."""
@@ -235,11 +306,11 @@ class AsyncConsumer:
             self._fatal = ClosedError("the client is closed")
             self.stop()
 
-    def _stop_with(self, error: Exception, delivery: Delivery) -> None:
+    def _stop_with(self, error: Exception, deliveries: list[Delivery]) -> None:
         """Ends the consumer for a fault that is not the entry's. Failing the delivery would make each entry a dead letter."""
         self._fatal = self._fatal or error
         self.stop()
-        self._settle(delivery, Action.RELEASE)
+        self._settle(deliveries, Action.RELEASE)
 
     async def _wait_for_handlers(self) -> None:
         """Does not wait for a handler that has exceeded its time limit, because its thread may never end."""
@@ -254,18 +325,20 @@ class AsyncConsumer:
 
     def _abandon_handlers(self) -> None:
         # Like a settlement, a batch outlasts `grace`.
-        unfinished = [task for task, it in self._running.items() if it.delivery.token not in self._storing and not task.done()]
+        storing = set(self._storing.values())
+        unfinished = [task for task in self._running if task not in storing and not task.done()]
         if unfinished:
             log.warning("%d handlers did not finish; their entries are released", len(unfinished))
         for task in unfinished:
-            self._settle(self._abandon(task), Action.RELEASE)
+            self._settle(self._abandon(task).deliveries, Action.RELEASE)
 
-    def _abandon(self, task: asyncio.Task[None]) -> Delivery:
-        delivery = self._running.pop(task).delivery
+    def _abandon(self, task: asyncio.Task[None]) -> _Place:
+        place = self._running.pop(task)
         self._abandoned.add(task)
-        _mark_cancelled(delivery)
+        for delivery in place.deliveries:
+            _mark_cancelled(delivery)
         task.cancel()
-        return delivery
+        return place
 
     async def _stay_connected(self) -> None:
         began = time.monotonic()
@@ -303,7 +376,8 @@ class AsyncConsumer:
                         failure.add_hint(cause)
                     self._transport.add_cause(failure, began)
                     pause = max(next(delays), min(failure.retry_delay, REPORT_SECONDS))
-                    if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
+                    reconnects = failure.retryable or self._stop_for_refused_wait(failure)
+                    if not reconnects or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
                         raise failure.error(maybe_applied=False) from None
                     self._report(failure)
                     self._transport.move_on(address, failure)
@@ -313,6 +387,17 @@ class AsyncConsumer:
                 await asyncio.sleep(pause)
         finally:
             self._end_reports()
+
+    def _stop_for_refused_wait(self, failure: Failure) -> bool:
+        """Returns True if another call should settle the other entries, whose leases would expire and use up a delivery."""
+        if self._call is None or failure.reason is not Reason.INVALID_ARGUMENT:
+            return False
+        waits = [settlement for settlement in self._unconfirmed.values() if settlement.action is Action.WAIT]
+        for wait in waits:
+            self._unconfirmed[wait.token] = Settlement(wait.id, Action.RELEASE, wait.token)
+        if waits:
+            self._stop_with(failure.error(maybe_applied=False), [])
+        return bool(waits)
 
     def _report(self, failure: Failure) -> None:
         if self._call is not None:
@@ -346,6 +431,7 @@ class AsyncConsumer:
                 case "started":
                     self._resume(call, response.started)
                 case "entries":
+                    self._entry_bytes = len(message) / max(1, len(response.entries.entries))
                     self._accept(response.entries)
                 case "settled":
                     for result in response.settled.results:
@@ -369,8 +455,7 @@ class AsyncConsumer:
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
         # The token makes a repeated settlement harmless.
-        for settlement in self._unconfirmed.values():
-            self._queue(settlement)
+        self._queue(list(self._unconfirmed.values()))
         self._extend_leases()
 
     def _send_heartbeats(self, interval: float) -> None:
@@ -382,26 +467,27 @@ class AsyncConsumer:
         self._call, self._drained = None, False
         self._unsent.clear()
         self._extending.clear()
-        for timer in (self._extension, self._heartbeat, self._stall_check, self._wait_check, self._sending):
+        for timer in (self._extension, self._heartbeat, self._stall_check, self._wait_check, self._gathering, self._sending):
             if timer is not None:
                 timer.cancel()
-        self._heartbeat = self._stall_check = self._wait_check = self._sending = None
+        self._heartbeat = self._stall_check = self._wait_check = self._gathering = self._sending = None
         # The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
-        self._release_waiting()
+        self._release(self._waiting)
         self._changed.set()
 
     def _accept(self, message: pb.LeasedEntries) -> None:
         now = time.monotonic()
         if not self._waiting:
             self._progress_at = now
-        for leased in message.entries:
-            delivery = self._held[leased.token] = convert.from_delivery(leased)
-            if self._is_shrinking or self._stopping.is_set():
-                self._settle(delivery, Action.RELEASE)
-            else:
-                self._waiting.append((delivery, now))
+        deliveries = list(map(convert.from_delivery, message.entries))
+        for delivery in deliveries:
+            self._held[delivery.token] = delivery
+        if self._is_shrinking or self._stopping.is_set():
+            self._settle(deliveries, Action.RELEASE)
+        else:
+            self._waiting += [(delivery, now) for delivery in deliveries]
         # A crash uses up a delivery of each entry that waits, and for a retry that may be the last one.
-        if any(leased.delivery_count > 1 for leased in message.entries):
+        if any(delivery.delivery_count > 1 for delivery in deliveries):
             self._return_to_base()
         self._set_lease(message.lease_ms / 1000)
         self._start_handlers()
@@ -432,18 +518,40 @@ class AsyncConsumer:
             log.warning("%s was cancelled", describe(self._start, delivery))
 
     def _start_handlers(self) -> None:
-        while self._waiting and len(self._running) < self._concurrency and not self._stopping.is_set():
-            delivery, _ = self._waiting.popleft()
-            if delivery.token in self._held:
+        while len(self._running) < self._concurrency and not self._stopping.is_set():
+            source = self._halves.popleft() if self._halves else self._waiting
+            is_half = source is not self._waiting
+            if not is_half and len(source) < self._call_entries and (not source or self._waits_for_more()):
+                break
+            deliveries: list[Delivery] = []
+            while source and len(deliveries) < self._call_entries:
+                delivery, _ = source.popleft()
+                if delivery.token in self._held:
+                    deliveries.append(delivery)
+                else:
+                    # The lease is lost. This only frees the entry's place in the window.
+                    self._settle([delivery], Action.RELEASE)
+            if deliveries:
                 self._progress_at = time.monotonic()
-                place = _Place(delivery, self._progress_at)
+                place = _Place(deliveries, _open_outcomes(deliveries), self._progress_at, is_half)
                 task = self._loop.create_task(self._handle(place) if self._tracing is None else self._handle_in_span(place))
                 self._running[task] = place
                 task.add_done_callback(self._handler_ended)
-            else:
-                # The lease is lost. This only frees the entry's place in the window.
-                self._settle(delivery, Action.RELEASE)
         self._watch_waiting()
+
+    def _waits_for_more(self) -> bool:
+        """Tells whether further entries may still join the next call. If so, a timer starts that call without them."""
+        # The bytes are estimated, because counting them would cost time for each entry.
+        is_window_full = self._sent_limit <= len(self._held) or self._start.max_bytes <= len(self._held) * self._entry_bytes
+        rest = self._waiting[0][1] + GATHER_SECONDS - time.monotonic()
+        if is_window_full or rest <= 0:
+            return False
+        self._gathering = self._gathering or self._loop.call_later(rest, self._end_gathering)
+        return True
+
+    def _end_gathering(self) -> None:
+        self._gathering = None
+        self._start_handlers()
 
     def _take_next(self, task: asyncio.Task[None]) -> Delivery | None:
         """Acknowledges the entry of a blocking handler, and gives its place to the next one, which the same thread handles.
@@ -453,16 +561,19 @@ class AsyncConsumer:
         place = self._running.get(task)
         # The loop is not woken. It notices new timers when it sends the acknowledgements that this one joins.
         joins_others = isinstance(self._sending, asyncio.TimerHandle) and len(self._unsent) + 1 < len(self._waiting)
-        if place is None or not joins_others or self._waiting[0][0].token not in self._held:
+        if place is None or place.outcomes or not joins_others or self._waiting[0][0].token not in self._held:
             return None
         now = time.monotonic()
-        self._settle(place.delivery, Action.ACK)
-        self._adapt_window(place.delivery, now - place.started_at)
-        place.delivery, _ = self._waiting.popleft()
+        place.outcomes.is_closed = True
+        self._settle(place.deliveries, Action.ACK)
+        self._adapt_window(place, now - place.started_at)
+        delivery, _ = self._waiting.popleft()
+        place.deliveries = [delivery]
+        place.outcomes = _open_outcomes(place.deliveries)
         place.started_at = self._progress_at = now
         self._limit_time(task, place)
         self._watch_waiting()
-        return place.delivery
+        return delivery
 
     def _watch_waiting(self) -> None:
         if self._stall_check is None and self._waiting:
@@ -492,14 +603,15 @@ class AsyncConsumer:
 
     def _shrink(self, limit: int) -> None:
         """Lowers the limit, and releases the entries that wait beyond it."""
-        places, waiting, self._waiting = limit - len(self._running), self._waiting, deque()
+        started = sum(len(place.deliveries) for place in self._running.values()) + sum(map(len, self._halves))
+        places, waiting, self._waiting = limit - started, self._waiting, deque()
         for delivery, arrived_at in waiting:
             # A lost entry takes no place at the node, which would at once deliver again what is released in its stead.
             if len(self._waiting) < places and delivery.token in self._held:
                 self._waiting.append((delivery, arrived_at))
             else:
                 self._is_shrinking = True
-                self._settle(delivery, Action.RELEASE)
+                self._settle([delivery], Action.RELEASE)
         # This is sent before the releases, or the node would deliver those entries to this consumer again.
         self._resize(min(self._limit, limit))
 
@@ -529,23 +641,22 @@ class AsyncConsumer:
         if (place := self._running.pop(task, None)) is None:
             self._abandoned.discard(task)
         else:
-            self._use_free_place(place.delivery, time.monotonic() - place.started_at)
+            self._use_free_place(place, time.monotonic() - place.started_at)
 
-    def _use_free_place(self, delivery: Delivery, handler_seconds: float) -> None:
+    def _use_free_place(self, place: _Place, handler_seconds: float) -> None:
         self._changed.set()
-        self._adapt_window(delivery, handler_seconds)
+        self._adapt_window(place, handler_seconds)
         self._start_handlers()
 
-    def _adapt_window(self, delivery: Delivery, handler_seconds: float) -> None:
-        if delivery.token in self._failed:
+    def _adapt_window(self, place: _Place, handler_seconds: float) -> None:
+        if place.shrinks_window:
             # Failures are often fast, and a circuit breaker cannot hold back the entries that a consumer already has.
-            self._failed.remove(delivery.token)
             self._return_to_base()
-        elif delivery.delivery_count == 1:
+        elif place.deliveries[0].delivery_count == 1:
             # If retries grew the window, the next ones would shrink it again.
-            self._window.record(handler_seconds)
+            self._window.record(handler_seconds, len(place.deliveries))
         size = self._window.size
-        self._resize(size if handler_seconds < STALL_SECONDS else min(size, self._concurrency))
+        self._resize(size if handler_seconds < STALL_SECONDS else min(size, self._concurrency * self._call_entries))
 
     def _limit_time(self, task: asyncio.Task[None], place: _Place) -> None:
         if place.time_limit is not None:
@@ -558,15 +669,20 @@ class AsyncConsumer:
             return
         # Python cannot end these, so their number must not grow unnoticed.
         hung = f"; {len(self._abandoned)} earlier handlers still run after their cancellation" if self._abandoned else ""
-        delivery = self._abandon(task)
+        place = self._abandon(task)
+        place.shrinks_window = True
         reason = f"the handler exceeded its time limit of {limit:g} s"
-        log.warning("delivery %d of %s failed: %s%s", delivery.delivery_count, describe(self._start, delivery), reason, hung)
-        self._settle(delivery, Action.FAIL, reason)
-        self._use_free_place(delivery, limit)
+        if len(place.deliveries) > 1:
+            self._split(place, reason + hung)
+        else:
+            count, entry = place.deliveries[0].delivery_count, describe(self._start, *place.deliveries)
+            log.warning("delivery %d of %s failed: %s%s", count, entry, reason, hung)
+            self._settle(place.deliveries, Action.FAIL, reason)
+        self._use_free_place(place, limit)
 
     async def _handle_in_span(self, place: _Place) -> None:
         assert self._tracing is not None
-        with self._tracing.process(self._start, place.delivery):
+        with self._tracing.process(self._start, place.deliveries, self._is_bulk):
             await self._handle(place)
 
     async def _handle(self, place: _Place) -> None:
@@ -577,100 +693,166 @@ class AsyncConsumer:
             await asyncio.sleep(0)
         self._limit_time(task, place)
         try:
-            result: object = self._handler(place.delivery)
+            # The handler may change its list.
+            result: object = self._handler(place.deliveries.copy() if self._is_bulk else place.deliveries[0])
             if not inspect.isawaitable(result):
-                self._stop_with(blocking_handler(), place.delivery)
+                self._stop_with(blocking_handler(), place.deliveries)
                 return
             result = await result
             if result is not None and is_error(result):
                 raise result
         # A handler also raises CancelledError if it awaits a task that was cancelled.
         except (Exception, asyncio.CancelledError) as error:
-            if self._tracing is not None:
-                self._tracing.fail(error)
+            self._trace_failure(error)
             if task in self._running:
-                self._fail(place.delivery, error)
+                self._fail_call(place, error)
             return
         finally:
+            place.outcomes.is_closed = True
             if place.time_limit is not None:
                 place.time_limit.cancel()
         if task not in self._running:
             return
-        delivery = place.delivery
-        if result is not None and (problem := problem_of(result)):
-            self._stop_with(invalid("handler", problem), delivery)
-        elif isinstance(result, Batch):
-            # The handler keeps its place, which limits the results in memory to `concurrency`.
-            self._storing[delivery.token] = task
-            await self._store(delivery, result)
-        else:
-            self._settle(delivery, Action.ACK)
+        if result is not None and (problem := problem_of(result, self._is_bulk)):
+            self._stop_with(invalid("handler", problem), place.deliveries)
+            return
+        finished = [it for it in place.deliveries if it.token not in place.outcomes] if place.outcomes else place.deliveries
+        if not isinstance(result, Batch) or not finished:
+            self._settle(finished, Action.ACK)
+        elif not await self._store(task, place, finished, result):
+            return
+        if len(finished) < len(place.deliveries):
+            for delivery in place.deliveries:
+                if (outcome := delivery.error) is not None:
+                    self._trace_failure(outcome)
+                    self._fail(place, delivery, outcome)
 
-    def _fail(self, delivery: Delivery, error: BaseException) -> None:
+    def _trace_failure(self, error: BaseException) -> None:
+        if self._tracing is not None:
+            self._tracing.fail(error)
+
+    def _fail_call(self, place: _Place, error: BaseException) -> None:
+        if len(place.deliveries) == 1 or isinstance(error, Retry | Wait) or self._is_closed_error(error):
+            for delivery in place.deliveries:
+                self._fail(place, delivery, error)
+        else:
+            # The halves usually fail in the same way, so one traceback is enough.
+            self._split(place, reason_of(error), None if place.is_half else error)
+
+    def _is_closed_error(self, error: BaseException) -> TypeGuard[ClosedError]:
+        return isinstance(error, ClosedError) and self._client._closing
+
+    def _fail(self, place: _Place, delivery: Delivery, error: BaseException) -> None:
+        if isinstance(error, Wait):
+            place.shrinks_window |= error.hold_tenant
+            self._settle([delivery], Action.WAIT, reason_of(error), error.after, error.hold_tenant)
+            return
+        place.shrinks_window = True
         count, entry = delivery.delivery_count, describe(self._start, delivery)
-        if isinstance(error, ClosedError) and self._client._closing:
-            self._stop_with(error, delivery)
+        if self._is_closed_error(error):
+            self._stop_with(error, [delivery])
         elif isinstance(error, Reject | DecodeError):
             # Without a dead-letter stream, nothing else shows the cause.
             if isinstance(error, DecodeError):
                 log.warning("delivery %d of %s failed: %s", count, entry, error)
-            self._settle(delivery, Action.REJECT, reason_of(error))
+            self._settle([delivery], Action.REJECT, reason_of(error))
         elif isinstance(error, Retry):
             log.info("delivery %d of %s asks for a delay of %g s", count, entry, error.after)
-            self._settle(delivery, Action.FAIL, reason_of(error), error.after)
+            self._settle([delivery], Action.FAIL, reason_of(error), error.after)
         else:
             log.warning("delivery %d of %s failed", count, entry, exc_info=error)
-            self._settle(delivery, Action.FAIL, reason_of(error))
+            self._settle([delivery], Action.FAIL, reason_of(error))
 
-    async def _store(self, delivery: Delivery, result: Batch) -> None:
+    def _split(self, place: _Place, reason: str, error: BaseException | None = None) -> None:
+        """Has each half of a failed call run again, so that one bad entry uses up no delivery of the others."""
+        place.shrinks_window = True
+        entries, step = describe(self._start, *place.deliveries), "released" if self._stopping.is_set() else "tried in halves"
+        log.warning("the call for %s failed, and they are %s: %s", entries, step, reason, exc_info=error)
+        if self._stopping.is_set():
+            self._settle(place.deliveries, Action.RELEASE)
+            return
+        # A handler beyond its time limit still has the old deliveries, and must not reach the next calls through them.
+        copies = [(replace(delivery, cancelled=False), place.started_at) for delivery in place.deliveries]
+        self._held.update({copy.token: copy for copy, _ in copies if copy.token in self._held})
+        middle = (len(copies) + 1) // 2
+        self._halves.extendleft([deque(copies[middle:]), deque(copies[:middle])])
+
+    async def _store(self, task: asyncio.Task[None], place: _Place, finished: list[Delivery], result: Batch) -> bool:
+        """Settles the finished entries of a call together with its result. Returns False if the call has failed instead."""
+        # The handler keeps its place, which limits the results in memory to `concurrency`.
+        for delivery in finished:
+            self._storing[delivery.token] = task
         try:
-            if action := await store(self._shared_calls, self._start, delivery, result, self._stopping):
-                self._settle(delivery, action)
+            if await store(self._shared_calls, self._start, finished, result, self._stopping):
+                for delivery in finished:
+                    self._held.pop(delivery.token, None)
+            else:
+                # The lost entry is released too: after a move of the group, it holds its ordering key until its delivery ends.
+                self._settle(finished, Action.RELEASE)
         except (UnavailableError, asyncio.CancelledError):
             # Unlike a failure or an expired lease, this uses up no delivery.
-            self._settle(delivery, Action.RELEASE)
+            self._settle(finished, Action.RELEASE)
         except Exception as error:
             if isinstance(error, AccessDeniedError | ClosedError) or needs_newer_nodes(error):
-                self._stop_with(error, delivery)
+                self._stop_with(error, finished)
+            # The result of several entries may have been stored before for only some of them.
+            elif was_stored_before(error) and len(place.deliveries) == 1:
+                log.info("the result of %s was stored before", describe(self._start, *finished))
+                self._settle(finished, Action.ACK)
             else:
-                log.warning("the result of %s was refused: %s", describe(self._start, delivery), error)
-                if self._tracing is not None:
-                    self._tracing.fail(error)
-                self._settle(delivery, Action.FAIL, reason_of(error))
+                self._fail_refused(place, error)
+                return False
         finally:
-            self._held.pop(delivery.token, None)
-            del self._storing[delivery.token]
+            for delivery in finished:
+                del self._storing[delivery.token]
             self._changed.set()
+        return True
 
-    def _release_waiting(self) -> None:
-        while self._waiting:
-            self._settle(self._waiting.popleft()[0], Action.RELEASE)
+    def _fail_refused(self, place: _Place, error: Exception) -> None:
+        self._trace_failure(error)
+        if len(place.deliveries) > 1:
+            self._split(place, f"the result was refused: {error}")
+        else:
+            place.shrinks_window = True
+            log.warning("the result of %s was refused: %s", describe(self._start, *place.deliveries), error)
+            self._settle(place.deliveries, Action.FAIL, reason_of(error))
+
+    def _release(self, waiting: _Waiting) -> None:
+        self._settle([delivery for delivery, _ in waiting], Action.RELEASE)
+        waiting.clear()
 
     def _extend_leases(self) -> None:
         """Extends all leases now, and again after a third of the lease."""
-        for token in self._held.keys() - self._extending:
-            self._extending.add(token)
-            self._queue(Settlement(self._held[token].id, Action.EXTEND, token))
+        tokens = self._held.keys() - self._extending
+        self._extending |= tokens
+        self._queue([Settlement(self._held[token].id, Action.EXTEND, token) for token in tokens])
         if self._extension is not None:
             self._extension.cancel()
         self._extension = self._loop.call_later(self._lease / 3, self._extend_leases)
 
-    def _settle(self, delivery: Delivery, action: Action, reason: str = "", delay: float | None = None) -> None:
-        self._held.pop(delivery.token, None)
-        if action in (Action.FAIL, Action.REJECT):
-            self._failed.add(delivery.token)
-        settlement = self._unconfirmed[delivery.token] = Settlement(delivery.id, action, delivery.token, reason, delay)
-        self._queue(settlement)
+    def _settle(
+        self, deliveries: list[Delivery], action: Action, reason: str = "", delay: float | None = None, hold_tenant: bool = False
+    ) -> None:
+        settlements = []
+        for delivery in deliveries:
+            token = delivery.token
+            self._held.pop(token, None)
+            settlement = self._unconfirmed[token] = Settlement(delivery.id, action, token, reason, delay, hold_tenant)
+            settlements.append(settlement)
+        self._queue(settlements, may_wait=action is Action.ACK)
 
-    def _queue(self, settlement: Settlement) -> None:
-        """Sends a settlement together with the others of this iteration of the event loop, if there is a call.
+    def _queue(self, settlements: list[Settlement], may_wait: bool = False) -> None:
+        """Sends settlements together with the others of this iteration of the event loop, if there is a call.
 
         Acknowledgements also wait for later ones while more entries than they are waiting, so that no handler runs out of work.
         """
-        if self._call is None:
+        if self._call is None or not settlements:
             return
-        self._unsent.append(settlement)
-        if settlement.action is Action.ACK and len(self._unsent) < len(self._waiting):
+        if may_wait and len(self._unsent) + len(settlements) > MESSAGE_SETTLEMENTS_MAX:
+            # The acknowledgements of one handler stay in one message.
+            self._send_unsent()
+        self._unsent += settlements
+        if may_wait and len(self._unsent) < len(self._waiting):
             self._sending = self._sending or self._loop.call_later(JOIN_SECONDS, self._send_settlements)
         elif self._sending is None or isinstance(self._sending, asyncio.TimerHandle):
             if self._sending is not None:
@@ -679,6 +861,9 @@ class AsyncConsumer:
 
     def _send_settlements(self) -> None:
         self._sending = None
+        self._send_unsent()
+
+    def _send_unsent(self) -> None:
         unsent, self._unsent = self._unsent, []
         for start in range(0, len(unsent), MESSAGE_SETTLEMENTS_MAX):
             request = pb.ConsumeRequest()

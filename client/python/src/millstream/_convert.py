@@ -1,7 +1,7 @@
 """Checks arguments, and converts between the library's values and protobuf messages."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, SupportsIndex, TypeAlias
 
@@ -308,6 +308,8 @@ def add_settlement(request: delivery.SettleRequest | delivery.Settlements, settl
         message.reason = settlement.reason
     if settlement.delay is not None:
         message.delay_ms = to_ms("delay", settlement.delay)
+    if settlement.hold_tenant:
+        message.hold_tenant = True
 
 
 def from_id(message: common.EntryId) -> EntryId:
@@ -322,9 +324,28 @@ def from_entry(message: common.Entry) -> Entry:
     return Entry(from_id(message.id), from_fields(message.fields))
 
 
+def _setters(cls: type, *names: str) -> list[Callable[[object, object], None]]:
+    """Each delivery needs two frozen dataclasses, whose constructors are much slower than the setters of their slots."""
+    return [getattr(cls, name).__set__ for name in names]
+
+
+_set_ms, _set_seq = _setters(EntryId, "ms", "seq")
+_set_id, _set_fields, _set_count, _set_token = _setters(Delivery, "id", "fields", "delivery_count", "token")
+set_cancelled, set_outcomes = _setters(Delivery, "cancelled", "_outcomes")
+
+
 def from_delivery(message: groups.DeliveredEntry | delivery.LeasedEntry) -> Delivery:
-    entry = message.entry
-    return Delivery(from_id(entry.id), from_fields(entry.fields), message.delivery_count, message.token)
+    entry, entry_id, result = message.entry, object.__new__(EntryId), object.__new__(Delivery)
+    source_id = entry.id
+    _set_ms(entry_id, source_id.ms)
+    _set_seq(entry_id, source_id.seq)
+    _set_id(result, entry_id)
+    # A slice is faster than the iterator of protobuf, which ends with an exception.
+    _set_fields(result, from_fields(entry.fields[:]))
+    _set_count(result, message.delivery_count)
+    _set_token(result, message.token)
+    set_cancelled(result, False)
+    return result
 
 
 def from_pending(message: groups.PendingEntry) -> PendingEntry:

@@ -92,7 +92,7 @@ class OutcomeUnknownError(MillstreamError):
 
 
 class ClosedError(MillstreamError):
-    """The client or producer is closed, or the consumer has already run."""
+    """The client or producer is closed, the consumer has already run, or the handler of a delivery has ended."""
 
 
 class DecodeError(MillstreamError, ValueError):

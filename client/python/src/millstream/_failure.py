@@ -34,7 +34,7 @@ _INCONCLUSIVE = {
     Reason.PERMISSION_DENIED,
 }
 # How nodes refuse a feature of a later version. A node ignores unknown fields, so the request looks incomplete to it.
-_TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1")
+_TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1", "that this server knows")
 _UPGRADE = "if a node is older than this library, upgrade all nodes first"
 _SECONDS = {"ms": 0.001, "s": 1, "days": 86_400}
 # gRPC reports the HTTP status of a proxy only in its text.

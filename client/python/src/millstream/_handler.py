@@ -17,32 +17,49 @@ class Reject(Exception):
     """A handler raises or returns this for an entry that must not be delivered again. The text is the dead letter's reason."""
 
 
-class Retry(Exception):
-    """A handler raises or returns this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
-
-    The delay is limited to the range from 0 to 30 days.
-    """
-
-    def __init__(self, after: float, reason: str = "") -> None:
+class _Delay(Exception):
+    def __init__(self, after: float, reason: str, shortest: float) -> None:
         if not isinstance(after, int | float) or (isinstance(after, float) and math.isnan(after)):
             raise invalid("after", "must be a number of seconds")
         # Both arguments are passed on, so that the exception can be pickled.
         super().__init__(after, reason)
         # The delay often comes from another service, and a refused settlement would end the consumer.
-        self.after = min(max(after, 0), DELAY_SECONDS_MAX)
+        self.after = min(max(after, shortest), DELAY_SECONDS_MAX)
         self.reason = reason
 
     def __str__(self) -> str:
         return str(self.reason)
 
 
+class Retry(_Delay):
+    """A handler raises or returns this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
+
+    The delay is limited to the range from 0 to 30 days.
+    """
+
+    def __init__(self, after: float, reason: str = "") -> None:
+        super().__init__(after, reason, 0)
+
+
+class Wait(_Delay):
+    """A handler raises or returns this to get the entry again after `after` seconds. It is no failure, and uses up no delivery.
+
+    The delay is limited to the range from 1 ms to 30 days. With `hold_tenant`, the group delivers no other entry of the same
+    tenant for that time either. In a group without tenants, that ends the consumer with InvalidArgumentError.
+    """
+
+    def __init__(self, after: float, reason: str = "", *, hold_tenant: bool = False) -> None:
+        super().__init__(after, reason, 0.001)
+        self.hold_tenant = bool(hold_tenant)
+
+
 def reason_of(error: BaseException) -> str:
     text = ""
     with suppress(Exception):
         text = str(error)
-    if not text:
+    if not text and not isinstance(error, Wait):
         text = type(error).__name__
-    elif not isinstance(error, Reject | Retry | DecodeError):
+    elif not isinstance(error, Reject | _Delay | DecodeError):
         text = f"{type(error).__name__}: {text}"
     # The cut can split a character.
     return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")

@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from opentelemetry import context, trace
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
+from ._handler import Wait
 from ._types import Delivery
 from .v1.batch_service_pb2 import BatchRequest
 from .v1.delivery_service_pb2 import ConsumeStart, ScheduleRequest
@@ -33,6 +34,11 @@ def _entries_of(request: Message) -> list[AppendRequest | ScheduleRequest]:
 
 def _attributes(operation: str) -> dict[str, str]:
     return {"messaging.system": "millstream", "messaging.operation.name": operation, "messaging.operation.type": operation}
+
+
+def _context_of(delivery: Delivery) -> context.Context:
+    carrier = {name: (delivery._bytes(name) or b"").decode(errors="replace") for name in ("traceparent", "tracestate")}
+    return _PROPAGATOR.extract(carrier, context.Context())
 
 
 class Tracing:
@@ -66,22 +72,30 @@ class Tracing:
                 raise
 
     @contextmanager
-    def process(self, start: ConsumeStart, delivery: Delivery) -> Iterator[None]:
-        """The span of a delivery. It continues the trace of the entry."""
-        carrier = {name: (delivery._bytes(name) or b"").decode(errors="replace") for name in ("traceparent", "tracestate")}
-        parent = _PROPAGATOR.extract(carrier, context.Context())
-        producer = trace.get_current_span(parent).get_span_context()
-        attributes = _attributes("process") | {
+    def process(self, start: ConsumeStart, deliveries: list[Delivery], is_bulk: bool) -> Iterator[None]:
+        """The span of a handler, with links to its entries. That of a single entry also continues the trace of that entry."""
+        attributes: dict[str, str | int] = {
+            **_attributes("process"),
             "messaging.destination.name": start.stream,
             "messaging.consumer.group.name": start.group,
-            "messaging.message.id": str(delivery.id),
         }
-        links = [trace.Link(producer)] if producer.is_valid else []
+        parent, links = context.Context(), []
+        for delivery in deliveries:
+            origin, identity = _context_of(delivery), {"messaging.message.id": str(delivery.id)}
+            if (producer := trace.get_current_span(origin).get_span_context()).is_valid:
+                links.append(trace.Link(producer, identity if is_bulk else None))
+            if not is_bulk:
+                parent = origin
+                attributes.update(identity)
+        if is_bulk:
+            attributes["messaging.batch.message_count"] = len(deliveries)
         with self._tracer.start_as_current_span(f"process {start.stream}", parent, trace.SpanKind.CONSUMER, attributes, links):
             yield
 
     def fail(self, error: BaseException) -> None:
-        """Marks the current span."""
+        """Marks the current span, unless the error is a Wait."""
+        if isinstance(error, Wait):
+            return
         span = trace.get_current_span()
         span.record_exception(error)
         span.set_attribute("error.type", type(error).__name__)

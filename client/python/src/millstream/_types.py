@@ -8,8 +8,9 @@ from enum import Enum
 from typing import Any, ClassVar, Protocol, TypeVar, cast
 
 from . import _json
-from ._errors import DecodeError, invalid
+from ._errors import ClosedError, DecodeError, invalid
 from ._fields import to_pairs
+from ._handler import is_error
 
 T = TypeVar("T")
 Value = str | bytes | int | float
@@ -93,8 +94,20 @@ class Entry:
             raise DecodeError(f"cannot decode entry {self.id}: {error}") from error
 
 
+class Outcomes(dict[int, Exception]):
+    """What `Delivery.fail` was given during one call of a handler, by token."""
+
+    is_closed = False
+
+
+class _Handled(Entry):
+    # This is no field of the dataclass, so that `asdict` and copies leave it out. Outside of a handler, it is missing.
+    __slots__ = ("_outcomes",)
+    _outcomes: Outcomes
+
+
 @dataclass(frozen=True, slots=True)
-class Delivery(Entry):
+class Delivery(_Handled):
     """An entry for a consumer. `delivery_count` includes this delivery; `token` identifies it in a `Settlement`."""
 
     delivery_count: int
@@ -106,6 +119,24 @@ class Delivery(Entry):
         if type(self.fields) is not tuple:
             pairs = to_pairs(self.fields) if self.fields else []
             object.__setattr__(self, "fields", tuple(pairs))
+        object.__setattr__(self, "_outcomes", Outcomes())
+
+    def fail(self, error: Exception | type[Exception]) -> None:
+        """Gives only this entry the outcome of raising `error`, such as Reject, Retry or Wait, when the handler returns.
+
+        The last error counts. A returned Batch is stored with the other entries of the call, and not at all if there are none.
+        Raises ClosedError if no running handler has this delivery.
+        """
+        if not is_error(error):
+            raise invalid("error", f"must be an exception, such as Reject(reason), not {type(error).__name__}")
+        if not hasattr(self, "_outcomes") or self._outcomes.is_closed:
+            raise ClosedError(f"no running handler has entry {self.id}; outside of a handler, use Client.settle")
+        self._outcomes[self.token] = error() if isinstance(error, type) else error
+
+    @property
+    def error(self) -> Exception | None:
+        """What `fail` was given, for the unit test of a handler."""
+        return self._outcomes.get(self.token) if hasattr(self, "_outcomes") else None
 
     @staticmethod
     def of(fields: Fields, *, id: EntryId | str = "1-0", delivery_count: int = 1) -> "Delivery":
@@ -226,6 +257,8 @@ class Action(Enum):
     """The entry is delivered again after its backoff, or becomes a dead letter."""
     REJECT = 5
     """The entry must not be delivered again."""
+    WAIT = 6
+    """The entry is delivered again after a delay. The delivery does not count, and has not failed."""
 
 
 @dataclass(frozen=True, init=False)
@@ -237,12 +270,24 @@ class Settlement:
     token: int = 0
     reason: str = ""
     delay: float | None = None
-    """Only for FAIL: the entry waits this number of seconds instead of its backoff, at most 30 days."""
+    """Seconds, at most 30 days. For FAIL, they replace the backoff. WAIT requires at least 1 ms."""
+    hold_tenant: bool = False
+    """Only for WAIT: the group delivers no other entry of this entry's tenant during the delay either."""
 
     # Unlike a generated constructor, this one accepts text for an attribute that is always an EntryId.
-    def __init__(self, id: EntryId | str, action: Action, token: int = 0, reason: str = "", delay: float | None = None) -> None:
-        entry_id = EntryId.parse(id) if isinstance(id, str) else id
-        vars(self).update(id=entry_id, action=action, token=token, reason=reason, delay=delay)
+    def __init__(
+        self,
+        id: EntryId | str,
+        action: Action,
+        token: int = 0,
+        reason: str = "",
+        delay: float | None = None,
+        hold_tenant: bool = False,
+    ) -> None:
+        values = vars(self)
+        values["id"] = EntryId.parse(id) if isinstance(id, str) else id
+        values["action"], values["token"], values["reason"] = action, token, reason
+        values["delay"], values["hold_tenant"] = delay, hold_tenant
 
 
 @dataclass(frozen=True)

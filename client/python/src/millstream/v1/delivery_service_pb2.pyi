@@ -37,6 +37,7 @@ class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SETTLE_ACTION_RELEASE: _ClassVar[SettleAction]
     SETTLE_ACTION_FAIL: _ClassVar[SettleAction]
     SETTLE_ACTION_REJECT: _ClassVar[SettleAction]
+    SETTLE_ACTION_WAIT: _ClassVar[SettleAction]
 POLICY_OPTION_UNSPECIFIED: PolicyOption
 POLICY_OPTION_LEASE: PolicyOption
 POLICY_OPTION_BACKOFF: PolicyOption
@@ -61,6 +62,7 @@ SETTLE_ACTION_EXTEND: SettleAction
 SETTLE_ACTION_RELEASE: SettleAction
 SETTLE_ACTION_FAIL: SettleAction
 SETTLE_ACTION_REJECT: SettleAction
+SETTLE_ACTION_WAIT: SettleAction
 
 class Policy(_message.Message):
     __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead", "max_in_flight_per_tenant", "max_wait_ms", "deadline_field")
@@ -285,18 +287,20 @@ class ResumeGroupResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
 
 class Settlement(_message.Message):
-    __slots__ = ("id", "token", "action", "reason", "delay_ms")
+    __slots__ = ("id", "token", "action", "reason", "delay_ms", "hold_tenant")
     ID_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    HOLD_TENANT_FIELD_NUMBER: _ClassVar[int]
     id: _common_pb2.EntryId
     token: int
     action: SettleAction
     reason: str
     delay_ms: int
-    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+    hold_tenant: bool
+    def __init__(self, id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., token: _Optional[int] = ..., action: _Optional[_Union[SettleAction, str]] = ..., reason: _Optional[str] = ..., delay_ms: _Optional[int] = ..., hold_tenant: bool = ...) -> None: ...
 
 class SettlementResult(_message.Message):
     __slots__ = ("id", "token", "action", "accepted")
