@@ -13,6 +13,7 @@ from redis import Redis
 
 # The producer of version 0.7 takes only request keys.
 HAS_IDEMPOTENCY_KEYS = "idempotency_key" in inspect.signature(Producer.send).parameters
+BULK = 100
 
 
 class Run:
@@ -46,6 +47,17 @@ class Run:
 
         return handle
 
+    def bulk_handler(self, stop: Callable[[], None]) -> Callable[[list[Delivery]], None]:
+        left = self.count
+
+        def handle(jobs: list[Delivery]) -> None:
+            nonlocal left
+            left -= len(jobs)
+            if left == 0:
+                stop()
+
+        return handle
+
 
 def run_blocking(client: Client, run: Run) -> None:
     if run.case == "append":
@@ -55,6 +67,9 @@ def run_blocking(client: Client, run: Run) -> None:
         with Producer(client, run.output) as producer:
             for fields, key in zip(run.entries(), run.keys(), strict=False):
                 producer.send(fields, **key)
+    elif run.case == "worker-bulk":
+        bulk: Consumer = Consumer(client, run.jobs, "workers", run.bulk_handler(lambda: bulk.stop()), bulk=BULK)
+        bulk.run()
     elif run.case.startswith("worker"):
         consumer: Consumer = Consumer(client, run.jobs, "workers", run.handler(lambda: consumer.stop()), concurrency=run.handlers)
         consumer.run()
@@ -71,6 +86,14 @@ async def run_asyncio(client: AsyncClient, run: Run) -> None:
         async with AsyncProducer(client, run.output) as producer:
             for fields, key in zip(run.entries(), run.keys(), strict=False):
                 await producer.send(fields, **key)
+    elif run.case == "worker-bulk":
+        bulk_handler = run.bulk_handler(lambda: bulk.stop())
+
+        async def handle_bulk(jobs: list[Delivery]) -> None:
+            bulk_handler(jobs)
+
+        bulk: AsyncConsumer = AsyncConsumer(client, run.jobs, "workers", handle_bulk, bulk=BULK)
+        await bulk.run()
     elif run.case.startswith("worker"):
         handler = run.handler(lambda: consumer.stop())
 
