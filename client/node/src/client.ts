@@ -14,7 +14,7 @@ import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import { ValueService } from './gen/millstream/v1/value_service_pb.js';
-import type { ConsumeOptions, Handler } from './handler.js';
+import type { BulkHandler, ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
 import {
@@ -240,7 +240,15 @@ export class Client {
    * Releases the entry and fails if the user may not apply a batch (AccessDeniedError), or for an invalid result (see `Handler`).
    */
   async consume(stream: string, group: string, handler: Handler, options: ConsumeOptions = {}): Promise<void> {
-    await new Worker(this.#calls, this.#closing.signal, stream, group, handler, options).run(options.signal);
+    await new Worker(this.#calls, this.#closing.signal, stream, group, { handler }, options).run(options.signal);
+  }
+
+  /**
+   * Like `consume`, but passes up to `size` entries, 1 to 1,000, to each call of the handler, in the order of their delivery. A call starts
+   * with fewer when the first has waited 50 ms, or when `maxEntries` or `maxBytes` allows no more.
+   */
+  async consumeBulk(stream: string, group: string, size: number, handler: BulkHandler, options: ConsumeOptions = {}): Promise<void> {
+    await new Worker(this.#calls, this.#closing.signal, stream, group, { handler, size }, options).run(options.signal);
   }
 
   /** Yields the groups of a stream. Fails with NotFoundError if it is missing. */

@@ -4,7 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import * as check from './check.js';
 import { toFields, toId } from './convert.js';
 import { Entry } from './entry.js';
-import { invalid } from './errors.js';
+import { invalid, MillstreamError } from './errors.js';
 import { LeasedEntrySchema, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
 import type { EntryId, Fields } from './types.js';
 
@@ -17,8 +17,16 @@ const DELAY_MS_MAX = 30 * 86_400_000;
  */
 export type Handler = (delivery: Delivery) => unknown;
 
+/**
+ * Processes several entries like a `Handler`. If it returns, they are acknowledged, except those for which it has called `Delivery.fail`.
+ * A `Retry` or `Wait` that it throws or returns applies to all. After any other error, its time limit, or the refusal of its batch, it is
+ * called again with each half, down to single entries, so it can see an entry several times in one delivery.
+ * A returned array with errors or promises ends the worker with InvalidArgumentError.
+ */
+export type BulkHandler = (deliveries: Delivery[]) => unknown;
+
 export interface ConsumeOptions {
-  /** How many handlers run at a time: 1 to 10,000. Default: 1. */
+  /** How many calls of the handler run at a time: 1 to 10,000. Default: 1. */
   concurrency?: number;
   /** Stops the worker: it releases waiting entries, lets running handlers finish, and returns. */
   signal?: AbortSignal;
@@ -33,12 +41,12 @@ export interface ConsumeOptions {
   name?: string;
   /**
    * How many entries the worker holds, including those that wait for a handler: 1 to 10,000. Default: twice `concurrency`, and while the
-   * handlers are fast, up to 16 times `concurrency` or 256, whichever is more.
+   * handlers are fast, up to 16 times `concurrency` or 256, whichever is more. `consumeBulk` multiplies `concurrency` by its `size` for this.
    */
   maxEntries?: number;
   /** The size of the entries that the worker holds. The last entry can exceed it. Default: 16 MiB. */
   maxBytes?: number;
-  /** Gets failed connections, lost leases, refused batches, and errors of handlers except Reject and Retry. Default: `console.error`. */
+  /** Gets failed connections, lost leases, refused batches, and errors of handlers except Reject, Retry and Wait. Default: `console.error`. */
   onError?: (error: unknown, delivery?: Delivery) => unknown;
 }
 
@@ -48,6 +56,8 @@ export class Delivery extends Entry {
   readonly deliveryCount: number;
   // Created on demand, because few handlers use it.
   #controller?: AbortController;
+  #failure: unknown;
+  #hasEnded = false;
 
   /** @internal */
   constructor({ entry, deliveryCount }: LeasedEntry) {
@@ -65,6 +75,26 @@ export class Delivery extends Entry {
   /** Aborts when the handler's result can no longer count: the lease is lost, or `handlerTimeoutMs` or `graceMs` has passed. */
   get signal(): AbortSignal {
     return (this.#controller ??= new AbortController()).signal;
+  }
+
+  /**
+   * Gives this entry the outcome that throwing `error` has in a `Handler`, such as a failure, `Reject`, `Retry` or `Wait`. It takes effect
+   * when the handler returns, and is forgotten if the handler fails. A returned batch is stored with the acknowledgements of the other
+   * entries, and dropped if there are none. Throws MillstreamError if the handler has already returned.
+   */
+  fail(error: unknown): void {
+    if (this.#hasEnded) throw new MillstreamError(`cannot fail entry ${this.id}, because its handler has already returned`);
+    this.#failure = error ?? new MillstreamError('the handler has failed the delivery without an error');
+  }
+
+  /** The last error that `fail` has got, for the unit test of a handler. */
+  get failure(): unknown {
+    return this.#failure;
+  }
+
+  /** @internal */
+  end(): void {
+    this.#hasEnded = true;
   }
 
   /** @internal */
@@ -86,8 +116,33 @@ export class Retry extends Error {
 
   constructor(delayMs: number, message?: string) {
     super(message);
-    if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) throw invalid('delayMs', 'must be a number');
-    // The delay often comes from another service, and a refused settlement would end the worker.
-    this.delayMs = Math.ceil(Math.min(Math.max(delayMs, 0), DELAY_MS_MAX));
+    this.delayMs = toDelay(delayMs, 0);
   }
+}
+
+/**
+ * A handler throws or returns this for an entry that cannot be processed yet, as after HTTP 429. The entry is delivered again after
+ * `delayMs`, and keeps its place in its ordering key. The delivery does not count, also not for the circuit breaker.
+ */
+export class Wait extends Error {
+  override name = 'Wait';
+  /** Limited to the range from 1 ms to 30 days. */
+  readonly delayMs: number;
+  /** The group delivers no other entry of the tenant meanwhile. In a group without tenants, the worker ends with InvalidArgumentError. */
+  readonly holdTenant: boolean;
+
+  constructor(delayMs: number, reason?: string, options: { holdTenant?: boolean } = {}) {
+    super(reason);
+    // Options in the place of the reason would silently hold no tenant.
+    if (reason !== undefined && typeof reason !== 'string') throw invalid('reason', 'must be a string');
+    const { holdTenant = false } = check.object('options', options, ['holdTenant']);
+    this.delayMs = toDelay(delayMs, 1);
+    this.holdTenant = check.boolean('holdTenant', holdTenant);
+  }
+}
+
+function toDelay(delayMs: number, minMs: number): number {
+  if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) throw invalid('delayMs', 'must be a number');
+  // The delay often comes from another service, and a refused settlement would end the worker.
+  return Math.ceil(Math.min(Math.max(delayMs, minMs), DELAY_MS_MAX));
 }

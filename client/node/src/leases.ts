@@ -9,6 +9,8 @@ const FEW = 256;
 const FRESH_MS_MIN = 100;
 /** Further extensions of a lease would only pile up at a node that does not keep up. */
 const UNCONFIRMED_MAX = 3;
+/** A node also counts the encoding of a field against the window, with at most this size. */
+const FIELD_BYTES = 8;
 
 export interface Lease {
   readonly entry: LeasedEntry;
@@ -23,6 +25,8 @@ export interface Lease {
 export class Leases {
   /** The lease of the group. */
   durationMs = 0;
+  /** An upper bound for the size of all entries in the window. */
+  bytes = 0;
   /** By token. */
   readonly #held = new Map<bigint, Lease>();
   /** No lease was renewed before this time. */
@@ -30,6 +34,10 @@ export class Leases {
   #awakeAt = Infinity;
   /** The last time in which the event loop was blocked. */
   #blocked = { from: 0, until: -Infinity };
+
+  get count(): number {
+    return this.#held.size;
+  }
 
   /** The greatest age of a lease at the start of a handler, which may block the event loop for the rest of that lease. */
   get freshMs(): number {
@@ -52,7 +60,10 @@ export class Leases {
     this.noteAwake(now);
     // The entries may have waited in the socket for as long as the event loop was blocked.
     const renewedAt = now - this.#blocked.until < 2 * this.tickMs ? this.#blocked.from : now;
-    for (const entry of entries) this.#held.set(entry.token, { entry, renewedAt, unconfirmed: 0, doubtful: 0 });
+    for (const entry of entries) {
+      this.#held.set(entry.token, { entry, renewedAt, unconfirmed: 0, doubtful: 0 });
+      this.bytes += bytesOf(entry);
+    }
     this.#oldest = Math.min(this.#oldest, renewedAt);
   }
 
@@ -67,8 +78,8 @@ export class Leases {
     return [...this.#held.values()].map(({ entry }) => entry).filter(({ entry }) => wanted.has(textOf(entry?.id)));
   }
 
-  delete(token: bigint): void {
-    this.#held.delete(token);
+  delete(entry: LeasedEntry): void {
+    if (this.#held.delete(entry.token)) this.bytes -= bytesOf(entry);
   }
 
   /** If a lease has reached `ageMs`, calls `extend` for those of at least half that age, so that they share a message. */
@@ -98,4 +109,8 @@ export class Leases {
   callEnded(): void {
     for (const lease of this.#held.values()) lease.unconfirmed = lease.doubtful = 0;
   }
+}
+
+function bytesOf({ entry }: LeasedEntry): number {
+  return entry?.fields.reduce((bytes, { name, value }) => bytes + FIELD_BYTES + name.length + value.length, 0) ?? 0;
 }

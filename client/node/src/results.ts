@@ -1,4 +1,4 @@
-// Stores the batches that handlers return, each with its acknowledgement. Those that wait for a call in progress share the next one.
+// Stores the batches that handlers return, each with its acknowledgements. Those that wait for a call in progress share the next one.
 
 import { setImmediate } from 'node:timers/promises';
 import type { Batch, Operation } from './batch.js';
@@ -9,7 +9,7 @@ import type { ConsumeStart, Settlement } from './gen/millstream/v1/delivery_serv
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, sizeOf } from './request-size.js';
 
 export interface Result extends Pick<Batch, 'operations' | 'guards'> {
-  readonly ack: Settlement;
+  readonly acks: Settlement[];
 }
 
 interface Waiting extends Omit<PromiseWithResolvers<void>, 'promise'> {
@@ -28,7 +28,7 @@ export class Results {
   /** Like `storeAlone`, but together with other results if that cannot change the outcome. */
   store(result: Result): Promise<void> {
     if (result.guards.length > 0 || result.operations.some(needsOwnCall)) return this.storeAlone(result);
-    const [bytes, operations] = [sizeOf(result), result.operations.length + 1];
+    const [bytes, operations] = [sizeOf(result), result.operations.length + result.acks.length];
     // A full call gains nothing by waiting.
     if (this.#bytes + bytes > this.#bytesMax || this.#operations + operations > BATCH_OPERATIONS_MAX) void this.#sendWaiting();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -80,7 +80,7 @@ export class Results {
     const { stream, group, consumer } = this.start;
     const operations = results.flatMap((result) => result.operations);
     // It is last, so that an error has the index that the operation has in the handler's batch.
-    operations.push({ operation: { case: 'settle', value: { stream, group, consumer, settlements: results.map(({ ack }) => ack) } } });
+    operations.push({ operation: { case: 'settle', value: { stream, group, consumer, settlements: results.flatMap(({ acks }) => acks) } } });
     const guards = results.flatMap((result) => result.guards);
     await this.calls.writeUnlessFull(BatchService.method.batch, { operations, guards }, { signal: this.ended });
   }

@@ -15,7 +15,7 @@ const REPORT_MS = 8000;
 /** How long a node may take to end the call, and to delete the consumer before that. */
 const CLOSE_MS = 1000;
 
-export type Outcome = Pick<pb.Settlement, 'action'> & Partial<Pick<pb.Settlement, 'reason' | 'delayMs'>>;
+export type Outcome = Pick<pb.Settlement, 'action'> & Partial<Pick<pb.Settlement, 'reason' | 'delayMs' | 'holdTenant'>>;
 
 export interface Listener {
   delivered(entries: pb.LeasedEntry[]): void;
@@ -38,8 +38,8 @@ interface Call {
   drained: boolean;
 }
 
-export function toSettlement({ entry, token }: pb.LeasedEntry, { action, reason, delayMs }: Outcome): pb.Settlement {
-  return create(pb.SettlementSchema, { id: entry?.id, token, action, reason, delayMs });
+export function toSettlement({ entry, token }: pb.LeasedEntry, { action, reason, delayMs, holdTenant }: Outcome): pb.Settlement {
+  return create(pb.SettlementSchema, { id: entry?.id, token, action, reason, delayMs, holdTenant });
 }
 
 export class Subscription {
@@ -80,6 +80,11 @@ export class Subscription {
   /** Whether a node has accepted the call. */
   get isConnected(): boolean {
     return this.#call !== undefined;
+  }
+
+  /** Whether the window allows no further entry. */
+  get isFull(): boolean {
+    return this.#leases.count >= this.#maxEntries || this.#leases.bytes >= this.start.maxBytes;
   }
 
   /** Returns after `close`. Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
@@ -151,16 +156,17 @@ export class Subscription {
   }
 
   /**
-   * Prepares for the handler of an entry, which may block the event loop. Returns false until the leases would outlast that: old ones are
+   * Prepares for a call of the handler, which may block the event loop. Returns false until the leases would outlast that: old ones are
    * extended, and their extensions and results have left the process.
    */
-  prepare({ token }: pb.LeasedEntry, now: number): boolean {
+  prepare(entries: pb.LeasedEntry[], now: number): boolean {
     if (!this.#call) return false;
+    const { token } = entries[0]!;
     const { freshMs } = this.#leases;
-    // Other code may block each turn of the loop for longer than `freshMs`, so one extension for this entry must suffice.
+    // Other code may block each turn of the loop for longer than `freshMs`, so one extension for these entries must suffice.
     this.#leases.renew(token === this.#preparedToken ? this.#leases.durationMs / 3 : freshMs, now, this.#extend);
     this.#preparedToken = token;
-    return now - this.#call.outbox.oldestLease < freshMs && !this.#leases.get(token)?.doubtful;
+    return now - this.#call.outbox.oldestLease < freshMs && !entries.some((entry) => this.#leases.get(entry.token)?.doubtful);
   }
 
   holds({ token }: pb.LeasedEntry): boolean {
@@ -168,8 +174,8 @@ export class Subscription {
   }
 
   /** Stops extending a lease. */
-  forget({ token }: pb.LeasedEntry): void {
-    this.#leases.delete(token);
+  forget(entry: pb.LeasedEntry): void {
+    this.#leases.delete(entry);
   }
 
   /** Ends a delivery, unless it is lost or forgotten. */

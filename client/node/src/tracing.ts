@@ -77,16 +77,29 @@ export class Tracing {
     this.#produce('create', [entry]).end();
   }
 
-  /** Runs `handle` in the span of a delivery, which continues the trace of the entry. It gets a function that reports an error. */
-  process(stream: string, group: string, { id, fields }: Entry, handle: (fail: (error: unknown) => void) => Promise<void>): Promise<void> {
-    const [, traceId, spanId, flags] = TRACEPARENT.exec(fields.traceparent ?? '') ?? [];
-    const traceState = fields.tracestate ? this.api.createTraceState(fields.tracestate) : undefined;
-    const producer = flags && { traceId, spanId, traceFlags: parseInt(flags, 16), traceState, isRemote: true };
-    const parent = producer ? this.api.trace.setSpanContext(this.api.ROOT_CONTEXT as never, producer as never) : this.api.ROOT_CONTEXT;
-    const attributes = { ...attributesOf('process', stream), 'messaging.consumer.group.name': group, 'messaging.message.id': id };
-    const options = { kind: CONSUMER, attributes, links: producer ? [{ context: producer }] : [] };
-    const span = this.#tracer.startSpan(`process ${stream}`, options, parent);
+  /**
+   * Runs `handle` in the span of a call of the handler. It is linked to the trace of each entry, and continues that of a lone one.
+   * `handle` gets a function that reports an error.
+   */
+  process(stream: string, group: string, entries: Entry[], handle: (fail: (error: unknown) => void) => Promise<void>): Promise<void> {
+    const { ROOT_CONTEXT, trace } = this.api;
+    const links = entries.flatMap((entry) => this.#linkTo(entry) ?? []);
+    const isLone = entries.length === 1;
+    const parent = isLone && links[0] ? trace.setSpanContext(ROOT_CONTEXT as never, links[0].context as never) : ROOT_CONTEXT;
+    const attributes = {
+      ...attributesOf('process', stream),
+      'messaging.consumer.group.name': group,
+      ...(isLone ? { 'messaging.message.id': entries[0]!.id } : { 'messaging.batch.message_count': entries.length }),
+    };
+    const span = this.#tracer.startSpan(`process ${stream}`, { kind: CONSUMER, attributes, links }, parent);
     return this.#run(span, () => handle((error) => fail(span, error)));
+  }
+
+  #linkTo({ fields }: Entry): { context: object } | undefined {
+    const [, traceId, spanId, flags] = TRACEPARENT.exec(fields.traceparent ?? '') ?? [];
+    if (!flags) return undefined;
+    const traceState = fields.tracestate ? this.api.createTraceState(fields.tracestate) : undefined;
+    return { context: { traceId, spanId, traceFlags: parseInt(flags, 16), traceState, isRemote: true } };
   }
 
   #produce(operation: string, entries: NewEntry[]): Span {

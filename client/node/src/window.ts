@@ -15,17 +15,18 @@ export class Window {
   #finished = 0;
   #busyMs = 0;
 
-  /** A size that the user has `chosen` never changes. */
-  constructor(private readonly concurrency: number, chosen: number | undefined) {
-    this.size = this.base = chosen ?? Math.min(2 * concurrency, WINDOW_ENTRIES_MAX);
+  /** Each handler takes up to `bulkSize` entries. A size that the user has `chosen` never changes. */
+  constructor(private readonly concurrency: number, bulkSize: number, chosen: number | undefined) {
+    this.size = this.base = chosen ?? Math.min(2 * bulkSize * concurrency, WINDOW_ENTRIES_MAX);
     this.#max = chosen ?? Math.min(Math.max(256, 8 * this.base), WINDOW_ENTRIES_MAX);
   }
 
-  /** Records for how long an entry has occupied one of the handlers. */
-  record(ms: number): void {
+  /** Records for how long some entries have occupied one of the handlers. */
+  record(ms: number, entries: number): void {
     this.#busyMs += ms / this.concurrency;
+    this.#finished += entries;
     if (this.#busyMs > SLOW_MS) this.#begin(this.size >> 1);
-    else if (++this.#finished >= this.size) this.#begin(this.#busyMs < FAST_MS ? 2 * this.size : this.size);
+    else if (this.#finished >= this.size) this.#begin(this.#busyMs < FAST_MS ? 2 * this.size : this.size);
   }
 
   reset(): void {

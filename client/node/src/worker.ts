@@ -1,27 +1,30 @@
-// Runs the handlers of `Client.consume`, and stops them gracefully.
+// Runs the handlers of `Client.consume` and `Client.consumeBulk`, and stops them gracefully.
 
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { inspect } from 'node:util';
-import { isGeneratorFunction, isGeneratorObject, isNativeError } from 'node:util/types';
+import { isGeneratorFunction } from 'node:util/types';
 import { create } from '@bufbuild/protobuf';
-import { Batch, IS_BATCH } from './batch.js';
+import { Batch } from './batch.js';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
-import { optional, toGroup } from './convert.js';
+import { fromId, optional, toGroup } from './convert.js';
 import {
-  AccessDeniedError, AlreadyExistsError, ClosedError, ConflictError, DecodeError, invalid, InvalidArgumentError, MillstreamError,
-  NotFoundError, OutcomeUnknownError, StreamFullError, UnavailableError,
+  AccessDeniedError, AlreadyExistsError, ClosedError, ConflictError, invalid, InvalidArgumentError, MillstreamError, NotFoundError,
+  OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
 import { fullPauseMs } from './failure.js';
+import { EntryIdSchema } from './gen/millstream/v1/common_pb.js';
 import { ConsumeStartSchema, SettleAction, type ConsumeStart, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
-import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
+import { Delivery, Retry, Wait, type BulkHandler, type ConsumeOptions, type Handler } from './handler.js';
+import { isDeliberate, isError, outcomeOf, problemOf } from './outcome.js';
 import { lacksRoom, Results, type Result } from './results.js';
 import { onAbort, within } from './signals.js';
-import { Subscription, toSettlement, type Outcome } from './subscription.js';
+import { Subscription, toSettlement } from './subscription.js';
 import { Window, WINDOW_ENTRIES_MAX } from './window.js';
 
-const REASON_LENGTH_MAX = 1024;
+const BULK_SIZE_MAX = 1000;
+/** For this time, an entry waits for others to share its call of the handler. */
+const GATHER_MS = 50;
 /** After this time, handlers that never wait for I/O give way to the event loop, which sends results and extends leases. */
 const TURN_MS = 10;
 /** If an entry waits this long for a handler, those beyond the base of the window go to other consumers. */
@@ -33,7 +36,23 @@ const OLDER_NODE = /runs a version without|one of its choices must be set/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
 const DELIVERY_GONE = 'the lease is lost, or the group was moved back; the entry may be processed again';
 
+/** One call of the handler. */
+interface Task {
+  readonly entries: LeasedEntry[];
+  /** One for each entry. A repetition gets new ones, and so new signals and no failures. */
+  readonly deliveries: Delivery[];
+  /** The entries were part of an earlier call. */
+  readonly isRepeat: boolean;
+  readonly startedAt: number;
+  /** With tracing: what marks its span as failed. */
+  failSpan?: (error: unknown) => void;
+}
+
 export class Worker {
+  readonly #handler: BulkHandler;
+  readonly #isBulk: boolean;
+  /** The greatest number of entries in a task. */
+  readonly #bulkSize: number;
   readonly #start: ConsumeStart;
   readonly #subscription: Subscription;
   readonly #results: Results;
@@ -44,10 +63,12 @@ export class Worker {
   readonly #onError: NonNullable<ConsumeOptions['onError']>;
   readonly #waiting: { entry: LeasedEntry; since: number }[] = [];
   readonly #running = new Map<LeasedEntry, Delivery>();
-  /** Deliveries whose handler has returned a batch. They count against the concurrency, so that 1 keeps the results in order. */
+  /** Deliveries whose handler has returned a batch. */
   readonly #committing = new Set<LeasedEntry>();
-  /** With tracing: what marks the span of a delivery as failed. */
-  readonly #spans = new WeakMap<Delivery, (error: unknown) => void>();
+  /** The entries of tasks that must run again, before those that wait. Only a stop releases them, or a split might never end. */
+  readonly #repeats: LeasedEntry[][] = [];
+  /** The number of tasks. Those that store a batch count too, so that a concurrency of 1 keeps the results in order. */
+  #tasks = 0;
   readonly #ended = new AbortController();
   #stopping = false;
   #fatal?: Error;
@@ -59,25 +80,32 @@ export class Worker {
   /** The window is closed until a node confirms the release of its surplus. Later entries would otherwise overtake the released ones. */
   #isShrinking = false;
   #waitTimer?: NodeJS.Timeout;
+  #gatherTimer?: NodeJS.Timeout;
   /** Checks the condition that `run` waits for. */
   #progressed = (): void => {};
 
   /** `closing` aborts when the client begins to close. */
   constructor(
-    private readonly calls: Calls, private readonly closing: AbortSignal, stream: string, group: string, private readonly handler: Handler,
-    options: ConsumeOptions,
+    private readonly calls: Calls, private readonly closing: AbortSignal, stream: string, group: string,
+    work: { handler: Handler } | { handler: BulkHandler; size: number }, options: ConsumeOptions,
   ) {
     check.options(options, 'concurrency', 'graceMs', 'handlerTimeoutMs', 'name', 'maxEntries', 'maxBytes', 'onError');
     const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName() } = options;
     const { onError = (error, delivery) => print(this.#start, error, delivery) } = options;
+    this.#isBulk = 'size' in work;
+    this.#bulkSize = 'size' in work ? check.integer('size', work.size, 1, BULK_SIZE_MAX) : 1;
+    const { handler } = work;
     // The body of a generator would never run, and all entries would be acknowledged.
     if (typeof handler !== 'function' || isGeneratorFunction(handler)) throw invalid('handler', 'must be a plain or an async function');
     if (typeof onError !== 'function') throw invalid('onError', 'must be a function');
+    // The handler may sort or empty its array.
+    this.#handler = (deliveries) => ('size' in work ? (handler as BulkHandler)([...deliveries]) : (handler as Handler)(deliveries[0]!));
     this.#onError = onError;
     this.#concurrency = check.integer('concurrency', concurrency, 1, WINDOW_ENTRIES_MAX);
     this.#graceMs = check.integer('graceMs', graceMs, 0, check.TIMER_MS_MAX);
     this.#handlerTimeoutMs = optional(options.handlerTimeoutMs, (ms) => check.integer('handlerTimeoutMs', ms, 1, check.TIMER_MS_MAX));
-    this.#window = new Window(this.#concurrency, optional(maxEntries, (count) => check.integer('maxEntries', count, 1, WINDOW_ENTRIES_MAX)));
+    const chosenWindow = optional(maxEntries, (count) => check.integer('maxEntries', count, 1, WINDOW_ENTRIES_MAX));
+    this.#window = new Window(this.#concurrency, this.#bulkSize, chosenWindow);
     this.#start = create(ConsumeStartSchema, {
       ...toGroup(stream, group),
       consumer: check.text('name', name),
@@ -140,6 +168,7 @@ export class Worker {
       unsubscribe();
       unsubscribeFromClient();
       clearTimeout(this.#waitTimer);
+      clearTimeout(this.#gatherTimer);
       this.#ended.abort();
       await connection;
     }
@@ -157,25 +186,39 @@ export class Worker {
   #stop(): void {
     this.#stopping = true;
     this.#subscription.drain();
+    this.#release(this.#repeats.splice(0).flat());
     this.#releaseWaiting();
     this.#progressed();
   }
 
   /** Ends the worker for a fault that is not the entry's. Failing the delivery would make each entry a dead letter. */
-  #stopWith(error: Error, entry: LeasedEntry): void {
+  #stopWith(error: Error, entries: LeasedEntry[]): void {
     this.#fatal ??= error;
     this.#stop();
-    this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+    this.#release(entries);
+  }
+
+  /** Unlike a failure or an expired lease, this uses up no delivery. */
+  #release(entries: LeasedEntry[]): void {
+    for (const entry of entries) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
   }
 
   #releaseWaiting(kept = 0): void {
-    for (const { entry } of this.#waiting.splice(kept)) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+    this.#release(this.#waiting.splice(kept).map(({ entry }) => entry));
+  }
+
+  /** Makes each part a task of its own, without the entries that are lost. */
+  #repeat(parts: LeasedEntry[][]): void {
+    if (this.#stopping) return this.#release(parts.flat());
+    const held = parts.map((part) => part.filter((entry) => this.#subscription.holds(entry)));
+    this.#repeats.unshift(...held.filter((part) => part.length > 0));
   }
 
   #lose(entry: LeasedEntry, why: string): void {
     // The server refills the window, so lost entries would accumulate behind a handler that hangs.
     const index = this.#waiting.findIndex((waiting) => waiting.entry === entry);
     if (index >= 0) this.#waiting.splice(index, 1);
+    else if (this.#repeats.some((part) => part.includes(entry))) this.#repeat(this.#repeats.splice(0));
     this.#abandon(entry, why);
   }
 
@@ -183,24 +226,28 @@ export class Worker {
     const delivery = this.#running.get(entry);
     if (!delivery) return;
     const error = new MillstreamError(why);
-    this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+    this.#release([entry]);
     delivery.abort(error);
     void this.#report(error, delivery);
   }
 
   get #isBusy(): boolean {
-    return this.#running.size + this.#committing.size >= this.#concurrency;
+    return this.#tasks >= this.#concurrency;
   }
 
   /** Starts handlers for the entries that wait. */
   #continue(): void {
     if (this.#stopping) this.#releaseWaiting();
     this.#adjustWindow();
-    while (this.#waiting.length > 0 && !this.#isBusy) {
-      const now = performance.now();
-      if (!this.#hasTimeInTurn(now) || !this.#subscription.prepare(this.#waiting[0]!.entry, now)) break;
+    while (this.#repeats.length + this.#waiting.length > 0 && !this.#isBusy && this.#subscription.isConnected) {
+      const [now, isRepeat] = [performance.now(), this.#repeats.length > 0];
+      if ((!isRepeat && this.#waitsForMore(now)) || !this.#hasTimeInTurn(now)) break;
+      const entries = this.#repeats[0] ?? this.#waiting.slice(0, this.#bulkSize).map(({ entry }) => entry);
+      if (!this.#subscription.prepare(entries, now)) break;
+      if (isRepeat) this.#repeats.shift();
+      else this.#waiting.splice(0, entries.length);
       this.#movedAt = now;
-      void this.#process(this.#waiting.shift()!.entry, now);
+      void this.#process({ entries, deliveries: entries.map((entry) => new Delivery(entry)), isRepeat, startedAt: now });
     }
     if (this.#waiting.length > 0 && !this.#waitTimer) {
       const now = performance.now();
@@ -208,6 +255,17 @@ export class Worker {
       this.#waitTimer = setTimeout(() => this.#checkStall(), Math.max(1, Math.min(leftMs > 0 ? leftMs : WAIT_MS, this.#movedAt + STALL_MS - now)));
     }
     this.#progressed();
+  }
+
+  /** Whether further entries may still join those that wait. If so, a timer ends that time. */
+  #waitsForMore(now: number): boolean {
+    const leftMs = this.#waiting[0]!.since + GATHER_MS - now;
+    if (this.#waiting.length >= this.#bulkSize || leftMs <= 0 || this.#subscription.isFull) return false;
+    this.#gatherTimer ??= setTimeout(() => {
+      this.#gatherTimer = undefined;
+      this.#continue();
+    }, Math.ceil(leftMs));
+    return true;
   }
 
   #adjustWindow(): void {
@@ -223,7 +281,7 @@ export class Worker {
     if (this.#waiting.length <= base) return;
     this.#isShrinking = true;
     this.#subscription.resize(0);
-    this.#releaseWaiting(Math.max(0, base - this.#running.size - this.#committing.size));
+    this.#releaseWaiting(Math.max(0, base - this.#running.size - this.#committing.size - this.#repeats.flat().length));
   }
 
   #hasTimeInTurn(now: number): boolean {
@@ -251,48 +309,65 @@ export class Worker {
     this.#continue();
   }
 
-  /** Gives the place of a delivery to the next one. Entries are fetched ahead only behind fast handlers. */
-  #vacate({ deliveryCount }: Delivery, startedAt: number): void {
+  /** Gives the place of a task to the next one. Entries are fetched ahead only behind fast handlers. */
+  #vacate({ deliveries, isRepeat, startedAt }: Task): void {
     const ms = performance.now() - startedAt;
     // If retries grew the window, the next ones would shrink it again.
-    if (deliveryCount === 1) this.#window.record(ms);
-    this.#entriesMax = ms < STALL_MS ? Infinity : this.#concurrency;
+    if (!isRepeat && deliveries.every(({ deliveryCount }) => deliveryCount === 1)) this.#window.record(ms, deliveries.length);
+    this.#entriesMax = ms < STALL_MS ? Infinity : this.#concurrency * this.#bulkSize;
+    this.#tasks--;
     this.#continue();
   }
 
-  #process(entry: LeasedEntry, startedAt: number): Promise<void> {
-    const delivery = new Delivery(entry);
+  #process(task: Task): Promise<void> {
+    this.#tasks++;
     const { tracing } = this.calls;
-    if (!tracing) return this.#complete(entry, delivery, startedAt);
-    return tracing.process(this.#start.stream, this.#start.group, delivery, (fail) => {
-      this.#spans.set(delivery, fail);
-      return this.#complete(entry, delivery, startedAt);
+    if (!tracing) return this.#complete(task);
+    return tracing.process(this.#start.stream, this.#start.group, task.deliveries, (fail) => {
+      task.failSpan = fail;
+      return this.#complete(task);
     });
   }
 
-  async #complete(entry: LeasedEntry, delivery: Delivery, startedAt: number): Promise<void> {
-    this.#running.set(entry, delivery);
+  async #complete(task: Task): Promise<void> {
+    const { entries, deliveries } = task;
+    entries.forEach((entry, index) => this.#running.set(entry, deliveries[index]!));
     let batch: Batch | undefined;
     try {
-      const result = await this.#handle(delivery);
-      const problem = problemOf(result);
-      if (problem) this.#stopWith(invalid('handler', problem), entry);
-      else if (result instanceof Batch) batch = this.#checked(result, entry);
-      else if (isError(result)) this.#fail(entry, delivery, result);
-      else this.#subscription.settle(entry, { action: SettleAction.ACK });
+      const result = await this.#handle(deliveries);
+      const problem = problemOf(result, this.#isBulk);
+      if (problem) this.#stopWith(invalid('handler', problem), entries);
+      else if (isError(result)) this.#failTask(task, result);
+      else batch = this.#accept(task, result);
     } catch (error) {
-      this.#fail(entry, delivery, error);
+      this.#failTask(task, error);
     }
-    this.#running.delete(entry);
-    if (batch) await this.#commit(entry, delivery, batch);
-    this.#vacate(delivery, startedAt);
+    for (const entry of entries) this.#running.delete(entry);
+    if (batch) await this.#commit(task, batch);
+    this.#vacate(task);
+  }
+
+  /** Ends a task whose handler has returned, or returns the batch that must be stored first. */
+  #accept(task: Task, result: unknown): Batch | undefined {
+    for (const delivery of task.deliveries) delivery.end();
+    // Only an acknowledgement keeps a batch from being stored twice.
+    if (!(result instanceof Batch) || succeeded(task).length === 0) this.#settle(task);
+    // The batch may contain the work for a lost entry.
+    else if (!this.#holdsAll(task)) this.#repeat([task.entries]);
+    else return this.#checked(result, task);
+    return undefined;
+  }
+
+  #holdsAll({ entries }: Task): boolean {
+    return entries.every((entry) => this.#subscription.holds(entry));
   }
 
   /** A second acknowledgement would look like a lost lease. */
-  #checked(batch: Batch, { entry }: LeasedEntry): Batch {
+  #checked(batch: Batch, { deliveries }: Task): Batch {
     for (const { operation } of batch.operations) {
       if (operation?.case !== 'ack' || operation.value.stream !== this.#start.stream || operation.value.group !== this.#start.group) continue;
-      if (operation.value.ids?.some(({ ms, seq }) => ms === entry?.id?.ms && seq === entry?.id?.seq)) {
+      const ids = new Set(operation.value.ids?.map((id) => fromId(create(EntryIdSchema, id))));
+      if (deliveries.some(({ id }) => ids.has(id))) {
         throw invalid('batch', "must not acknowledge the handler's own entry, because the worker does that");
       }
     }
@@ -300,82 +375,125 @@ export class Worker {
   }
 
   /** Returns the result of the handler, or fails at its time limit. */
-  #handle(delivery: Delivery): Promise<unknown> {
-    const { handler } = this;
+  #handle(deliveries: Delivery[]): Promise<unknown> {
     const limitMs = this.#handlerTimeoutMs;
     // The promise defers a synchronous exception, so that `#continue` does not recurse.
-    const call = (): Promise<unknown> => new Promise((resolve) => resolve(handler(delivery)));
+    const call = (): Promise<unknown> => new Promise((resolve) => resolve(this.#handler(deliveries)));
     if (limitMs === undefined) return call();
     return new Promise((resolve, reject) => {
       // It must not keep the process alive for a handler that a stop has abandoned.
       const timer = setTimeout(() => {
         const error = new MillstreamError(`the handler did not finish within its time limit of ${limitMs} ms`);
         reject(error);
-        delivery.abort(error);
+        for (const delivery of deliveries) delivery.abort(error);
       }, limitMs).unref();
       call().finally(() => clearTimeout(timer)).then(resolve, reject);
     });
   }
 
-  /** Applies a batch together with the acknowledgement. The lease is extended meanwhile. */
-  #commit(entry: LeasedEntry, delivery: Delivery, batch: Batch): Promise<void> {
-    const ack = toSettlement(entry, { action: SettleAction.ACK });
-    const result = { operations: [...batch.operations], guards: [...batch.guards], ack };
-    const store = (traced: Result): Promise<void> => this.#store(entry, delivery, traced);
+  /** Applies a batch together with the acknowledgements. The leases are extended meanwhile. */
+  #commit(task: Task, batch: Batch): Promise<void> {
+    const acks = succeeded(task).map((entry) => toSettlement(entry, { action: SettleAction.ACK }));
+    const result = { operations: [...batch.operations], guards: [...batch.guards], acks };
+    const store = (traced: Result): Promise<void> => this.#store(task, traced);
     return this.calls.tracing ? this.calls.tracing.send('Batch', result, store) : store(result);
   }
 
-  async #store(entry: LeasedEntry, delivery: Delivery, result: Result): Promise<void> {
-    this.#committing.add(entry);
+  async #store(task: Task, result: Result): Promise<void> {
+    for (const entry of task.entries) this.#committing.add(entry);
     this.#progressed();
-    let [failures, isWaitReported] = [0, false];
-    while (this.#subscription.holds(entry)) {
+    try {
+      if (await this.#storeWhenPossible(task, result)) {
+        for (const entry of succeeded(task)) this.#subscription.forget(entry);
+        this.#settle(task);
+      } else {
+        this.#release(task.entries);
+      }
+    } catch (error) {
+      this.#handleRefusal(task, error);
+    }
+    for (const entry of task.entries) this.#committing.delete(entry);
+  }
+
+  /** Waits during an outage, and until a stop also for room. Returns false if it gives up, and throws a refusal. */
+  async #storeWhenPossible(task: Task, result: Result): Promise<boolean> {
+    for (let [failures, isWaitReported] = [0, false]; this.#holdsAll(task); failures++) {
       try {
         // A result that has failed before would probably make the node refuse the others too.
         await (failures === 0 ? this.#results.store(result) : this.#results.storeAlone(result));
-        this.#subscription.forget(entry);
+        return true;
       } catch (error) {
         if (this.#ended.signal.aborted) break;
         if (lacksRoom(error)) {
-          if (!isWaitReported) void this.#report(error, delivery);
+          if (!isWaitReported) void this.#report(error, task.deliveries[0]);
           isWaitReported = true;
-          // Unlike a failure or an expired lease, a release uses up no delivery.
-          if (this.#stopping) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
-          else await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
+          if (this.#stopping) break;
         } else if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) {
-          // An outage is no failure of the entry. The token lets only one of the attempts succeed.
-          void this.#report(error, delivery);
-          await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
-        } else if (error instanceof ConflictError && 'id' in error.metadata) {
-          // Only the settlement names an entry. Any other condition is the handler's, which then decides again.
-          // After a move of the group, the entry holds its ordering key until the release.
-          this.#subscription.settle(entry, { action: SettleAction.RELEASE });
-          void this.#report(new MillstreamError(DELIVERY_GONE, error.reason, error.metadata), delivery);
-        } else if (error instanceof AlreadyExistsError && 'first_id' in error.metadata) {
-          // The work of this batch was stored before.
-          this.#subscription.settle(entry, { action: SettleAction.ACK });
-        } else if (error instanceof AccessDeniedError || (error instanceof MillstreamError && OLDER_NODE.test(error.message))) {
-          this.#stopWith(error, entry);
+          // An outage is no failure of an entry. The tokens let only one of the attempts succeed.
+          void this.#report(error, task.deliveries[0]);
         } else {
-          this.#fail(entry, delivery, error);
+          throw error;
         }
+        await this.calls.transport.pause(fullPauseMs(failures), this.#ended.signal);
       }
     }
-    this.#committing.delete(entry);
+    return false;
   }
 
-  #fail(entry: LeasedEntry, delivery: Delivery, error: unknown): void {
-    this.#spans.get(delivery)?.(error);
+  #handleRefusal(task: Task, error: unknown): void {
+    const { entries, deliveries } = task;
+    if (error instanceof ConflictError && 'id' in error.metadata) {
+      // Only a settlement names an entry. Any other condition is the handler's, which then decides again.
+      // The other deliveries may be gone too. After a move of the group, each entry holds its ordering key until the release.
+      this.#release(entries);
+      const gone = deliveries.find(({ id }) => id === error.metadata.id) ?? deliveries[0];
+      void this.#report(new MillstreamError(DELIVERY_GONE, error.reason, error.metadata), gone);
+    } else if (error instanceof AlreadyExistsError && 'first_id' in error.metadata && entries.length === 1) {
+      // The work of this batch was stored before. With several entries, that may be true for only one of them.
+      this.#settle(task);
+    } else if (error instanceof AccessDeniedError || (error instanceof MillstreamError && OLDER_NODE.test(error.message))) {
+      this.#stopWith(error, entries);
+    } else {
+      this.#failTask(task, error);
+    }
+  }
+
+  /** Gives each entry its own outcome. */
+  #settle(task: Task): void {
+    task.deliveries.forEach(({ failure }, index) => {
+      if (failure === undefined) this.#subscription.settle(task.entries[index]!, { action: SettleAction.ACK });
+      else this.#fail(task, index, failure);
+    });
+  }
+
+  /** An error that may be the fault of only one entry splits the task, until that entry is alone. */
+  #failTask(task: Task, error: unknown): void {
+    const { entries } = task;
+    if (entries.length === 1 || error instanceof Retry || error instanceof Wait) {
+      for (const index of entries.keys()) this.#fail(task, index, error);
+      return;
+    }
+    task.failSpan?.(error);
+    // If both halves succeed, nothing else tells of the error.
+    if (!task.isRepeat && !isDeliberate(error) && this.#holdsAll(task)) {
+      const split = new MillstreamError(`a call with ${entries.length} entries has failed, and is repeated in halves`);
+      void this.#report(Object.assign(split, { cause: error }), task.deliveries[0]);
+    }
+    const middle = Math.ceil(entries.length / 2);
+    this.#returnToBase();
+    this.#repeat([entries.slice(0, middle), entries.slice(middle)]);
+  }
+
+  #fail(task: Task, index: number, error: unknown): void {
+    const entry = task.entries[index]!;
+    if (!(error instanceof Wait)) task.failSpan?.(error);
     // The loss was reported, and is the likely cause of the error.
     if (!this.#subscription.holds(entry)) return;
-    if (error instanceof ClosedError && this.closing.aborted) return this.#stopWith(error, entry);
-    const outcome: Outcome = { action: SettleAction.FAIL, reason: reasonOf(error) };
-    if (error instanceof Reject || error instanceof DecodeError) outcome.action = SettleAction.REJECT;
-    if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
-    else if (!(error instanceof Reject)) void this.#report(error, delivery);
-    // Failures are often fast, and a circuit breaker cannot hold back the entries that a worker already has.
-    this.#returnToBase();
-    this.#subscription.settle(entry, outcome);
+    if (error instanceof ClosedError && this.closing.aborted) return this.#stopWith(error, [entry]);
+    if (!isDeliberate(error)) void this.#report(error, task.deliveries[index]);
+    // Failures are often fast, and neither a circuit breaker nor a held tenant stops the entries that a worker already has.
+    if (!(error instanceof Wait) || error.holdTenant) this.#returnToBase();
+    this.#subscription.settle(entry, outcomeOf(error));
   }
 
   async #report(error: unknown, delivery?: Delivery): Promise<void> {
@@ -387,20 +505,9 @@ export class Worker {
   }
 }
 
-function isError(value: unknown): boolean {
-  return value instanceof Error || isNativeError(value);
-}
-
-function isBatch(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && IS_BATCH in value;
-}
-
-/** Tells why an acknowledgement would lose the work in a handler's result, if it would. */
-function problemOf(result: unknown): string | undefined {
-  if (isGeneratorObject(result)) return 'returned a generator, whose body would never run';
-  if (isBatch(result) && !(result instanceof Batch)) return 'returned a Batch of another copy of millstream-client';
-  if (Array.isArray(result) && result.some(isBatch)) return 'returned an array of batches; add all operations to one Batch';
-  return undefined;
+/** The entries that the handler has not failed. */
+function succeeded({ entries, deliveries }: Task): LeasedEntry[] {
+  return entries.filter((_, index) => deliveries[index]!.failure === undefined);
 }
 
 function defaultName(): string {
@@ -423,14 +530,4 @@ function print({ stream, group }: ConsumeStart, error: unknown, delivery?: Deliv
   const event = delivery ? `delivery ${delivery.deliveryCount} of entry ${delivery.id}` : 'reconnecting';
   // A name can contain a percent sign, so it must not be part of the format.
   console.error('millstream: stream %s, group %s: %s:', stream, group, event, error);
-}
-
-function reasonOf(error: unknown): string {
-  try {
-    const isDeliberate = error instanceof Reject || error instanceof Retry || error instanceof DecodeError;
-    const text = error instanceof Error || typeof error === 'string' ? String(error) : inspect(error);
-    return ((isDeliberate && error.message) || text).slice(0, REASON_LENGTH_MAX).toWellFormed();
-  } catch {
-    return 'the handler threw a value that has no text';
-  }
 }

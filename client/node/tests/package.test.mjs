@@ -19,10 +19,11 @@ test('the package has the version of the programs', async () => {
 
 test('the types resolve in both module systems, and refuse mistakes', async () => {
   const source = `
-    import { Batch, Client, type MillstreamError } from 'millstream-client';
+    import { Batch, Client, Wait, type MillstreamError } from 'millstream-client';
     const client = new Client();
     export const id: Promise<string> = client.append('a', { text: 'a', number: 1, bytes: Buffer.of(1) }, { key: 'k' });
     client.consume('a', 'g', (entry) => new Batch().append('b', entry.raw).append('b', entry.fields).append('b', new Map([['a', 1]])));
+    client.consumeBulk('a', 'g', 100, (entries) => entries[0].fail(new Wait(1, 'closed', { holdTenant: true })));
     // @ts-expect-error
     client.append('a', { nested: {} });
     // @ts-expect-error
@@ -36,7 +37,8 @@ test('the types resolve in both module systems, and refuse mistakes', async () =
 scenario('the examples of the README run and end', async ({ t, client }) => {
   const examples = [...readFileSync('node_modules/millstream-client/README.md', 'utf8').matchAll(/```js\n(.*?)```/gs)];
   const outputs = [
-    /^\d+-0\n$/, /^billed c-17\n$/, /^invoicing \d+-0\n$/, /^5002\n$/, /^.*4999.*\n.*4998.*\n$/,
+    /^\d+-0\n$/, /^billed c-17\n$/, /^invoicing \d+-0\n$/, /^3 entries, 350 cents\n$/, /^sent in delivery 1\n$/,
+    /^5002\n$/, /^.*4999.*\n.*4998.*\n$/,
     /^false true\nthe last id is now \d+-\d\n$/, /^604800000\nuploads:\* { maxUnfinished: 10000 }\n$/,
   ];
   assert.equal(examples.length, outputs.length);

@@ -4,6 +4,7 @@ import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import net from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -41,6 +42,16 @@ export async function until(condition) {
 export function gate() {
   const { promise, resolve } = Promise.withResolvers();
   return Object.assign(promise, { open: resolve });
+}
+
+// Returns the option `tracing` of a client, and a function for the spans that have ended.
+export function recordedSpans() {
+  const require = createRequire(new URL('../orders-express/', import.meta.url));
+  const { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } = require('@opentelemetry/sdk-trace-node');
+  const [tracing, exporter] = [require('@opentelemetry/api'), new InMemorySpanExporter()];
+  tracing.trace.disable();
+  tracing.trace.setGlobalTracerProvider(new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
+  return { tracing, spans: () => [...exporter.getFinishedSpans()] };
 }
 
 // Waits until there are a leader and two followers.
@@ -116,17 +127,19 @@ export function scenario(name, body) {
       return clients.at(-1);
     };
     const [client, stream] = [connect(), randomUUID()];
-    const consume = (handler, options, by = client) => {
+    const startWorker = (consume, options) => {
       const [controller, errors] = [new AbortController(), []];
-      const done = by.consume(stream, 'g', handler, { signal: controller.signal, onError: (error) => errors.push(error), ...options });
+      const done = consume({ signal: controller.signal, onError: (error) => errors.push(error), ...options });
       done.catch(() => {});
       return { done, errors, stop: () => (controller.abort(), done) };
     };
+    const consume = (handler, options, by = client) => startWorker((all) => by.consume(stream, 'g', handler, all), options);
+    const consumeBulk = (size, handler, options, by = client) => startWorker((all) => by.consumeBulk(stream, 'g', size, handler, all), options);
     const group = async () => (await all(client.groups(stream)))[0];
     try {
       await client.createGroup(stream, 'g');
       await body({
-        t, client, connect, stream, consume, group,
+        t, client, connect, stream, consume, consumeBulk, group,
         other: `${stream}:other`,
         dead: `${stream}:dead`,
         fill: (count) => client.producer(stream).appendAll(numbered(count)),

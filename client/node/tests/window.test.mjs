@@ -19,11 +19,17 @@ for (const [concurrency, chosen, runs, size] of [
   [1, 5, [[9999, 0]], 5],
 ]) {
   test(`the window of ${concurrency} handlers with maxEntries ${chosen} is ${size} after ${JSON.stringify(runs)}`, () => {
-    const window = new Window(concurrency, chosen);
-    for (const [count, ms] of runs) upTo(count).forEach(() => window.record(ms));
+    const window = new Window(concurrency, 1, chosen);
+    for (const [count, ms] of runs) upTo(count).forEach(() => window.record(ms, 1));
     assert.equal(window.size, size);
   });
 }
+
+test('the window has room for the entries of each call', () => {
+  const window = new Window(2, 100, undefined);
+  const sizes = [window.size, ...[0, 0, 0, 0, 201].map((ms) => (window.record(ms, 100), window.size))];
+  assert.deepEqual(sizes, [400, 400, 400, 400, 800, 400]);
+});
 
 // Starts a worker with one handler, which waits at the job 1000, and has received more jobs than its first window.
 async function stuckAfterFastJobs({ client, stream, policy, fill, consume, finished }) {
