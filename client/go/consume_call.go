@@ -14,7 +14,7 @@ const messageSettlementsMax = 1000
 type consumeCall struct {
 	// It has an element when there is something to do.
 	wake chan struct{}
-	// The window that the node knows, and the jobs in it that occupy a handler. The worker's mutex guards them.
+	// The window that the node knows, and the jobs in it that belong to a task. The worker's mutex guards them.
 	maxEntries uint32
 	busy       int
 
@@ -58,18 +58,18 @@ func (c *consumeCall) send(request *pb.ConsumeRequest) {
 	c.change(func() { c.unsent = append(c.unsent, request) })
 }
 
-// settle sends a settlement together with the others that wait.
-func (c *consumeCall) settle(settlement *pb.Settlement) {
+// settle sends up to messageSettlementsMax settlements in one message, together with the others that wait.
+func (c *consumeCall) settle(settlements ...*pb.Settlement) {
 	c.change(func() {
 		var last *pb.Settlements
 		if len(c.unsent) > 0 {
 			last = c.unsent[len(c.unsent)-1].GetSettle()
 		}
-		if last == nil || len(last.Settlements) == messageSettlementsMax {
+		if last == nil || len(last.Settlements)+len(settlements) > messageSettlementsMax {
 			last = &pb.Settlements{}
 			c.unsent = append(c.unsent, &pb.ConsumeRequest{Message: &pb.ConsumeRequest_Settle{Settle: last}})
 		}
-		last.Settlements = append(last.Settlements, settlement)
+		last.Settlements = append(last.Settlements, settlements...)
 	})
 }
 

@@ -56,7 +56,7 @@ func (c *Client) ReadGroup(ctx context.Context, stream, group, consumer string, 
 }
 
 func fromDelivered(delivered *pb.DeliveredEntry) Delivery {
-	return Delivery{fromEntry(delivered.Entry), int64(delivered.DeliveryCount), delivered.Token}
+	return Delivery{Entry: fromEntry(delivered.Entry), DeliveryCount: int64(delivered.DeliveryCount), Token: delivered.Token}
 }
 
 // Ack acknowledges up to 10,000 entries, whichever consumer has them. It returns the number of those that were pending.
@@ -83,6 +83,8 @@ const (
 	ActionFail = Action(pb.SettleAction_SETTLE_ACTION_FAIL)
 	// ActionReject is like [Reject].
 	ActionReject = Action(pb.SettleAction_SETTLE_ACTION_REJECT)
+	// ActionWait is like [Wait].
+	ActionWait = Action(pb.SettleAction_SETTLE_ACTION_WAIT)
 )
 
 // Settlement is the result of a delivery.
@@ -91,10 +93,13 @@ type Settlement struct {
 	// Token is that of the [Delivery]. Zero: any delivery of the entry that the consumer has.
 	Token  uint64
 	Action Action
-	// Reason is for ActionFail and ActionReject. It is shortened to 1,024 bytes.
+	// Reason is for ActionFail, ActionReject and ActionWait. It is shortened to 1,024 bytes.
 	Reason string
-	// Delay is for ActionFail: the entry waits for this time instead of its backoff, at most 30 days. Zero: the backoff.
+	// Delay is for ActionFail: the entry waits for this time instead of its backoff, at most 30 days. Zero: the backoff. ActionWait
+	// requires it.
 	Delay time.Duration
+	// HoldTenant is for ActionWait, and like the function [HoldTenant].
+	HoldTenant bool
 }
 
 // Settle applies up to 10,000 settlements in their order. A result is false if the consumer did not have that delivery.
@@ -108,6 +113,7 @@ func (c *Client) Settle(ctx context.Context, stream, group, consumer string, set
 			return nil, invalid("Delay", "must not be negative")
 		}
 		settlement := &pb.Settlement{Id: toID(it.ID), Token: it.Token, Action: pb.SettleAction(it.Action), Reason: toReason(it.Reason)}
+		settlement.HoldTenant = it.HoldTenant
 		if delay := toMs(it.Delay); delay > 0 {
 			settlement.DelayMs = &delay
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"millstream"
@@ -74,6 +75,65 @@ func ExampleClient_Consume() {
 	// Output:
 	// billed c-17 1250
 	// 1
+}
+
+func ExampleClient_ConsumeBulk() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	client := must(millstream.New(millstream.OptionsFromEnv()))
+	defer client.Close()
+
+	must(client.DeclareQueue(ctx, "sales", "report", millstream.Policy{}))
+	batch := millstream.NewBatch()
+	for _, cents := range []string{"250", "many", "100"} {
+		batch.Append("sales", millstream.Map{"cents": cents})
+	}
+	must(client.Commit(ctx, batch))
+
+	sum := func(ctx context.Context, deliveries []millstream.Delivery) (*millstream.Batch, error) {
+		total := 0
+		for _, delivery := range deliveries {
+			var sale struct {
+				Cents int `json:"cents"`
+			}
+			if err := delivery.Decode(&sale); err != nil {
+				delivery.Fail(err)
+				continue
+			}
+			total += sale.Cents
+		}
+		fmt.Println(len(deliveries), "entries,", total, "cents")
+		stop()
+		return millstream.NewBatch().Append("totals", millstream.Map{"cents": fmt.Sprint(total)}), nil
+	}
+	check(client.ConsumeBulk(ctx, "sales", "report", 100, sum, millstream.ConsumeOptions{}))
+	// Output: 3 entries, 350 cents
+}
+
+func ExampleWait() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	client := must(millstream.New(millstream.OptionsFromEnv()))
+	defer client.Close()
+
+	must(client.DeclareQueue(ctx, "webhooks", "send", millstream.Policy{FairnessField: "customer"}))
+	must(client.Append(ctx, "webhooks", millstream.Map{"customer": "c-17"}))
+	statuses := []int{http.StatusTooManyRequests, http.StatusOK}
+	post := func(millstream.Delivery) (status int) {
+		if status, statuses = statuses[0], statuses[1:]; len(statuses) == 0 {
+			stop()
+		}
+		return status
+	}
+	send := func(ctx context.Context, delivery millstream.Delivery) (*millstream.Batch, error) {
+		if post(delivery) == http.StatusTooManyRequests {
+			return nil, millstream.HoldTenant(time.Second, "HTTP 429")
+		}
+		fmt.Println("sent in delivery", delivery.DeliveryCount)
+		return nil, nil
+	}
+	check(client.Consume(ctx, "webhooks", "send", send, millstream.ConsumeOptions{}))
+	// Output: sent in delivery 1
 }
 
 func ExampleClient_Tail() {

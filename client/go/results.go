@@ -45,7 +45,7 @@ type queuedResult struct {
 // errSendAlone is the outcome of a result that has waited too long, and of each in a refused call with several, as any may be the cause.
 var errSendAlone = errors.New("the result needs its own call")
 
-// store applies a request like call. Its last operation acknowledges the job.
+// store applies a request like call. Its last operation acknowledges the jobs.
 func (r *results) store(request *pb.BatchRequest) error {
 	last := len(request.Operations) - 1
 	result := &queuedResult{request.Operations[:last], request.Operations[last].GetSettle(), proto.Size(request), make(chan error, 1)}
@@ -131,7 +131,7 @@ func (r *results) nextCall() ([]*queuedResult, *pb.BatchRequest) {
 	request, bytes, operations, count := &pb.BatchRequest{}, 0, 0, 0
 	var settlements []*pb.Settlement
 	for _, result := range r.queue {
-		bytes, operations = bytes+result.bytes, operations+len(result.operations)+1
+		bytes, operations = bytes+result.bytes, operations+len(result.operations)+len(result.ack.Settlements)
 		if count > 0 && (bytes > r.bytesMax || operations > batchEntriesMax) {
 			break
 		}

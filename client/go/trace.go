@@ -25,6 +25,25 @@ type Tracer interface {
 	Process(ctx context.Context, stream, group string, entry Entry) (_ context.Context, end func(error))
 }
 
+// BulkTracer is a [Tracer] that also makes a span for a call of a [BulkHandler] with several entries.
+type BulkTracer interface {
+	Tracer
+
+	// ProcessBulk is like Process. The span is linked to the trace of each entry.
+	ProcessBulk(ctx context.Context, stream, group string, entries []Entry) (_ context.Context, end func(error))
+}
+
+// traceHandler starts the span for a call of a handler. Without a span, end is nil.
+func (c *Client) traceHandler(ctx context.Context, stream, group string, deliveries []Delivery) (_ context.Context, end func(error)) {
+	if c.tracer != nil && len(deliveries) == 1 {
+		return c.tracer.Process(ctx, stream, group, deliveries[0].Entry)
+	}
+	if tracer, ok := c.tracer.(BulkTracer); ok {
+		return tracer.ProcessBulk(ctx, stream, group, convertAll(deliveries, func(delivery Delivery) Entry { return delivery.Entry }))
+	}
+	return ctx, nil
+}
+
 // traceEntries starts a span if the request has entries, and adds it to those that have no trace yet. It replaces the operations of a
 // batch by copies.
 func (c *Client) traceEntries(ctx context.Context, operation string, request proto.Message) (end func(error)) {

@@ -1,6 +1,7 @@
 package millstream
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -23,14 +24,40 @@ func TestAWindowFollowsTheTimeOfItsHandlers(t *testing.T) {
 		"nothing waits behind long jobs":  {3, 0, []phase{{1000, 0, 256}, {1, stallTime, 3}, {1, ms, 6}}},
 		"a chosen size does not grow":     {2, 5, []phase{{1000, 0, 5}, {1, stallTime, 2}, {1, time.Second, 5}}},
 	} {
-		w := newWindow(c.handlers, c.chosen)
+		w := newWindow(c.handlers, 1, c.chosen)
 		for _, phase := range c.phases {
 			for range phase.jobs {
-				w.record(phase.took)
+				w.record(phase.took, 1)
 			}
 			if w.size != phase.size {
 				t.Errorf("%s: the size is %d after %+v", name, w.size, phase)
 			}
+		}
+	}
+}
+
+func TestAWindowHasRoomForTheEntriesOfEachCall(t *testing.T) {
+	w := newWindow(2, 100, 0)
+	sizes := []int{w.size}
+	for _, took := range []time.Duration{0, 0, 0, 0, stallTime, 0} {
+		w.record(took, 100)
+		sizes = append(sizes, w.size)
+	}
+	if !slices.Equal(sizes, []int{400, 400, 400, 400, 800, 200, 400}) {
+		t.Errorf("the sizes are %v", sizes)
+	}
+}
+
+func TestACallWaitsOnlyForEntriesThatTheWindowAllows(t *testing.T) {
+	for _, c := range []struct {
+		bulkSize, maxEntries, maxBytes int
+		waits                          bool
+	}{{2, 2, 101, true}, {1, 2, 101, false}, {2, 1, 101, false}, {2, 2, 100, false}} {
+		lone := &job{receivedAt: time.Now().Add(time.Hour)}
+		w := &worker{waiting: []*job{lone}, held: map[uint64]*job{1: lone}, heldBytes: 100, options: ConsumeOptions{MaxBytes: c.maxBytes}}
+		w.window = newWindow(1, c.bulkSize, c.maxEntries)
+		if w.waitsForMore() != c.waits {
+			t.Errorf("%+v does not hold", c)
 		}
 	}
 }

@@ -24,7 +24,7 @@ var (
 
 // ConsumeOptions change a worker.
 type ConsumeOptions struct {
-	// Concurrency is the number of handlers that run at a time, at most 10,000. Zero: 1.
+	// Concurrency is the number of calls of the handler that run at a time, at most 10,000. Zero: 1.
 	Concurrency int
 
 	// HandlerTimeout sets the deadline of a handler's context. The delivery then fails, and another handler takes the place. The late
@@ -39,16 +39,17 @@ type ConsumeOptions struct {
 
 	// MaxEntries limits the entries that the worker holds, including those that wait for a handler. A crash counts as a failed delivery
 	// of each. Zero: twice Concurrency, and while the handlers are fast, up to 256 or 16 times Concurrency, whichever is more.
+	// [Client.ConsumeBulk] multiplies Concurrency by its size for this.
 	MaxEntries int
 
 	// MaxBytes limits the size of those entries. Zero: 16 MiB.
 	MaxBytes int
 }
 
-// worker has the state of one call of Client.Consume.
+// worker has the state of one call of Client.Consume or Client.ConsumeBulk.
 type worker struct {
 	client  *Client
-	handler Handler
+	handler BulkHandler
 	options ConsumeOptions
 	start   *pb.ConsumeStart
 	logger  *slog.Logger
@@ -59,22 +60,25 @@ type worker struct {
 	changed chan struct{}
 	results results
 
-	// It guards the rest, and the jobs. Only run, update, locked, later, wait, and the methods that block are called without it.
+	// It guards the rest, the jobs and the tasks. Only run, update, locked, later, wait, and the methods that block are called without it.
 	mu sync.Mutex
 	// The deliveries whose leases the worker extends, by their tokens.
-	held        map[uint64]*job
-	waiting     []*job
-	running     map[*job]bool
+	held      map[uint64]*job
+	heldBytes int
+	waiting   []*job
+	// The tasks that start before the jobs that wait. Only a stop releases them, or a split might never end.
+	repeats     []*task
+	running     map[*task]bool
 	unconfirmed map[uint64]*pb.Settlement
 	// The deliveries that were released while they waited, until a node confirms that.
 	returning map[uint64]bool
-	// The number of jobs whose batches are on their way. They count against the concurrency, so that 1 keeps the results in order.
+	// The number of tasks whose batches are on their way. They count against the concurrency, so that 1 keeps the results in order.
 	storing int
 	window  window
 	// When a handler has last started, or entries have begun to wait.
-	progressAt           time.Time
-	lease                time.Duration
-	extension, waitCheck *time.Timer
+	progressAt                      time.Time
+	lease                           time.Duration
+	extension, waitCheck, bulkCheck *time.Timer
 	// Nil unless a node has accepted a call.
 	call                                        *consumeCall
 	isDrained                                   bool
@@ -91,11 +95,24 @@ type worker struct {
 // [ErrRefused] if a node refuses it, as after the deletion of the group, or if the user may not apply the batch of a handler. It fails
 // with [ErrOutcomeUnknown] if results remain unconfirmed after a stop.
 func (c *Client) Consume(ctx context.Context, stream, group string, handler Handler, options ConsumeOptions) error {
+	if handler == nil {
+		return invalid("handler", "must not be nil")
+	}
+	single := func(ctx context.Context, deliveries []Delivery) (*Batch, error) { return handler(ctx, deliveries[0]) }
+	return c.ConsumeBulk(ctx, stream, group, 1, single, options)
+}
+
+// ConsumeBulk is like [Client.Consume], but passes up to size entries, 1 to 1,000, to each call of the handler, in the order of their
+// delivery. A call starts with fewer when the first has waited 50 ms, or when MaxEntries or MaxBytes allows no more.
+func (c *Client) ConsumeBulk(ctx context.Context, stream, group string, size int, handler BulkHandler, options ConsumeOptions) error {
 	options.Concurrency, options.Grace = cmp.Or(options.Concurrency, 1), cmp.Or(options.Grace, 30*time.Second)
-	window := newWindow(options.Concurrency, options.MaxEntries)
+	options.MaxBytes = cmp.Or(options.MaxBytes, 16<<20)
+	window := newWindow(options.Concurrency, size, options.MaxEntries)
 	switch {
 	case handler == nil:
 		return invalid("handler", "must not be nil")
+	case size < 1 || size > bulkSizeMax:
+		return invalid("size", "must be from 1 to 1,000")
 	case min(options.Concurrency, window.base) < 1 || max(options.Concurrency, window.base) > windowEntriesMax:
 		return invalid("options", "Concurrency and MaxEntries must be from 1 to 10,000")
 	case options.MaxBytes < 0 || options.Grace < time.Millisecond || options.HandlerTimeout != 0 && options.HandlerTimeout < time.Millisecond:
@@ -125,7 +142,7 @@ func (c *Client) Consume(ctx context.Context, stream, group string, handler Hand
 		lifetime:    lifetime,
 		changed:     make(chan struct{}, 1),
 		held:        map[uint64]*job{},
-		running:     map[*job]bool{},
+		running:     map[*task]bool{},
 		unconfirmed: map[uint64]*pb.Settlement{},
 		returning:   map[uint64]bool{},
 		window:      window,
@@ -211,6 +228,10 @@ func (w *worker) stop() {
 	if !w.isStopping {
 		w.isStopping = true
 		w.sendDrain()
+		for _, task := range w.repeats {
+			w.release(task.jobs...)
+		}
+		w.repeats = nil
 		w.releaseWaiting(0)
 	}
 }
@@ -227,10 +248,10 @@ func (w *worker) abandonHandlers() {
 	if len(w.running) > 0 {
 		w.logger.Warn("millstream: handlers did not finish; their entries are released", "handlers", len(w.running))
 	}
-	for job := range w.running {
-		delete(w.running, job)
-		job.cancel(errGracePassed)
-		w.release(job)
+	for task := range w.running {
+		delete(w.running, task)
+		task.cancel(errGracePassed)
+		w.release(task.jobs...)
 	}
 }
 
@@ -266,9 +287,11 @@ func (w *worker) accept(call *consumeCall, message *pb.LeasedEntries) {
 		w.progressAt = now
 	}
 	for _, leased := range message.Entries {
-		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount), leased.Token}, receivedAt: now, call: call}
+		delivery := Delivery{Entry: fromEntry(leased.Entry), DeliveryCount: int64(leased.DeliveryCount), Token: leased.Token}
+		job := &job{Delivery: delivery, receivedAt: now, call: call}
 		hasRetry = hasRetry || job.DeliveryCount > 1
 		w.held[job.Token], w.waiting = job, append(w.waiting, job)
+		w.heldBytes += job.bytes()
 	}
 	if w.isStopping {
 		w.releaseWaiting(0)
@@ -284,20 +307,62 @@ func (w *worker) accept(call *consumeCall, message *pb.LeasedEntries) {
 }
 
 func (w *worker) startHandlers() {
-	for len(w.waiting) > 0 && len(w.running)+w.storing < w.options.Concurrency {
-		job := w.waiting[0]
-		w.waiting[0], w.waiting = nil, w.waiting[1:]
-		if w.held[job.Token] == nil {
-			// The lease is lost. This only frees the entry's place in the window.
-			w.release(job)
-			continue
+	for len(w.running)+w.storing < w.options.Concurrency {
+		task := w.nextTask()
+		if task == nil {
+			break
 		}
-		w.progressAt = time.Now()
-		w.begin(job)
+		if task.jobs = slices.DeleteFunc(task.jobs, w.dropIfLost); len(task.jobs) > 0 {
+			w.progressAt = time.Now()
+			w.begin(task)
+		}
 	}
 	if w.waitCheck == nil {
 		w.checkWaiting()
 	}
+}
+
+// nextTask returns nil if none can start yet.
+func (w *worker) nextTask() (next *task) {
+	// Without a call, the leases of the repeats may expire.
+	if w.call == nil {
+		return nil
+	}
+	if len(w.repeats) > 0 {
+		next, w.repeats[0], w.repeats = w.repeats[0], nil, w.repeats[1:]
+	} else if len(w.waiting) > 0 && !w.waitsForMore() {
+		count := min(len(w.waiting), w.window.bulkSize)
+		next = newTask(slices.Clone(w.waiting[:count]), false)
+		clear(w.waiting[:count])
+		w.waiting = w.waiting[count:]
+	}
+	return next
+}
+
+// waitsForMore tells whether further entries may still join those that wait. If so, a timer ends that time.
+func (w *worker) waitsForMore() bool {
+	if len(w.waiting) >= w.window.bulkSize || len(w.held) >= w.window.size || w.heldBytes >= w.options.MaxBytes {
+		return false
+	}
+	left := bulkWaitTime - time.Since(w.waiting[0].receivedAt)
+	if left > 0 && w.bulkCheck == nil {
+		w.bulkCheck = w.later(left, func() {
+			w.bulkCheck = nil
+			w.startHandlers()
+		})
+	}
+	return left > 0
+}
+
+// dropIfLost takes a job without a lease from a task that has not started.
+func (w *worker) dropIfLost(job *job) bool {
+	if w.held[job.Token] != nil {
+		return false
+	}
+	job.call.busy--
+	// This only frees the entry's place in the window.
+	w.release(job)
+	return true
 }
 
 // checkWaiting gives the entries that wait behind slow handlers to other consumers.
@@ -333,12 +398,17 @@ func (w *worker) returnToBase() {
 	w.releaseBeyond(w.window.base)
 }
 
-// vacate gives the place of a job to the next one.
-func (w *worker) vacate(job *job) {
-	job.call.busy--
-	w.window.record(time.Since(job.startedAt))
-	// A circuit breaker cannot stop the entries that wait here, and more retries often follow a retry.
-	if job.hasFailed || job.DeliveryCount > 1 {
+// vacate gives the place of a task to the next one.
+func (w *worker) vacate(task *task) {
+	delete(w.running, task)
+	hasRetry := false
+	for _, job := range task.jobs {
+		job.call.busy--
+		hasRetry = hasRetry || job.DeliveryCount > 1
+	}
+	w.window.record(time.Since(task.startedAt), len(task.jobs))
+	// Neither a circuit breaker nor a held tenant stops the entries that wait here, and more retries often follow a retry.
+	if task.hasFailed || task.isRepeat || hasRetry {
 		w.returnToBase()
 	}
 	w.sendWindow()

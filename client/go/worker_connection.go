@@ -144,6 +144,7 @@ func (w *worker) resume(call *consumeCall, started *pb.ConsumeStarted) {
 		call.settle(settlement)
 	}
 	w.extendLeases()
+	w.startHandlers()
 }
 
 // forgetCall reports whether the worker closes.
@@ -209,19 +210,29 @@ func (w *worker) extendLeases() {
 	w.extension = w.later(w.lease/3, w.extendLeases)
 }
 
-// settle reports the end of a delivery, and repeats that until a node confirms it.
-func (w *worker) settle(job *job, settlement *pb.Settlement) {
-	delete(w.held, job.Token)
-	job.hasFailed = settlement.Action != pb.SettleAction_SETTLE_ACTION_ACK
-	settlement.Id, settlement.Token = toID(job.ID), job.Token
-	w.unconfirmed[job.Token] = settlement
-	if w.call != nil {
-		w.call.settle(settlement)
+// settle reports the end of some deliveries, and repeats that until a node confirms it.
+func (w *worker) settle(outcome outcome, jobs ...*job) {
+	settlements := convertAll(jobs, outcome.of)
+	for i, job := range jobs {
+		w.forget(job)
+		w.unconfirmed[job.Token] = settlements[i]
+	}
+	if w.call != nil && len(jobs) > 0 {
+		w.call.settle(settlements...)
 	}
 }
 
-func (w *worker) release(job *job) {
-	w.settle(job, &pb.Settlement{Action: pb.SettleAction_SETTLE_ACTION_RELEASE})
+// release uses up no delivery, unlike a failure or an expired lease.
+func (w *worker) release(jobs ...*job) {
+	w.settle(outcome{action: pb.SettleAction_SETTLE_ACTION_RELEASE}, jobs...)
+}
+
+// forget stops extending a lease.
+func (w *worker) forget(job *job) {
+	if w.held[job.Token] != nil {
+		delete(w.held, job.Token)
+		w.heldBytes -= job.bytes()
+	}
 }
 
 func (w *worker) confirm(result *pb.SettlementResult) {
@@ -250,12 +261,17 @@ func (w *worker) cancelJobs(ids []*pb.EntryId) {
 
 // lose tells the handler that the worker no longer has the entry.
 func (w *worker) lose(job *job, why error) {
-	delete(w.held, job.Token)
-	// The job's own batch may have removed the entry, and its reply tells.
-	if !job.isStoring {
-		w.logger.Warn("millstream: "+why.Error(), "id", job.ID)
-		if job.cancel != nil {
-			job.cancel(why)
+	w.forget(job)
+	task := job.task
+	// The task's own batch may have removed the entry, and its reply tells.
+	if task != nil && task.isStoring {
+		return
+	}
+	w.logger.Warn("millstream: "+why.Error(), "id", job.ID)
+	if task != nil {
+		job.state.lose(why)
+		if task.lost++; task.lost == len(task.jobs) {
+			task.cancel(why)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package otelmillstream
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.opentelemetry.io/otel"
@@ -17,6 +18,8 @@ import (
 )
 
 type tracer struct{ tracer trace.Tracer }
+
+var _ millstream.BulkTracer = tracer{}
 
 // NewTracer returns a value for [millstream.Options.Tracer], which uses the global tracer provider.
 func NewTracer() millstream.Tracer {
@@ -32,17 +35,32 @@ func (t tracer) Produce(ctx context.Context, operation, stream string) (millstre
 }
 
 func (t tracer) Process(ctx context.Context, stream, group string, entry millstream.Entry) (context.Context, func(error)) {
+	ctx = withTraceOf(ctx, entry)
+	return t.process(ctx, stream, group, attribute.Stringer("messaging.message.id", entry.ID), []trace.Link{trace.LinkFromContext(ctx)})
+}
+
+func (t tracer) ProcessBulk(ctx context.Context, stream, group string, entries []millstream.Entry) (context.Context, func(error)) {
+	links := make([]trace.Link, len(entries))
+	for i, entry := range entries {
+		links[i] = trace.LinkFromContext(withTraceOf(ctx, entry))
+	}
+	return t.process(withoutTrace(ctx), stream, group, attribute.Int("messaging.batch.message_count", len(entries)), links)
+}
+
+func withTraceOf(ctx context.Context, entry millstream.Entry) context.Context {
 	fields := propagation.MapCarrier{"traceparent": entry.Get("traceparent"), "tracestate": entry.Get("tracestate")}
-	// An entry without a trace does not belong to that of the worker.
-	ctx = propagation.TraceContext{}.Extract(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), fields)
-	options := []trace.SpanStartOption{
-		trace.WithSpanKind(trace.SpanKindConsumer),
-		trace.WithAttributes(attribute.String("messaging.consumer.group.name", group), attribute.Stringer("messaging.message.id", entry.ID)),
-	}
-	if producer := trace.LinkFromContext(ctx); producer.SpanContext.IsValid() {
-		options = append(options, trace.WithLinks(producer))
-	}
-	return t.start(ctx, "process", stream, options...)
+	return propagation.TraceContext{}.Extract(withoutTrace(ctx), fields)
+}
+
+// withoutTrace leaves the trace of the worker, to which no entry belongs.
+func withoutTrace(ctx context.Context) context.Context {
+	return trace.ContextWithSpanContext(ctx, trace.SpanContext{})
+}
+
+func (t tracer) process(ctx context.Context, stream, group string, what attribute.KeyValue, links []trace.Link) (context.Context, func(error)) {
+	links = slices.DeleteFunc(links, func(link trace.Link) bool { return !link.SpanContext.IsValid() })
+	attributes := trace.WithAttributes(attribute.String("messaging.consumer.group.name", group), what)
+	return t.start(ctx, "process", stream, trace.WithSpanKind(trace.SpanKindConsumer), attributes, trace.WithLinks(links...))
 }
 
 func (t tracer) start(ctx context.Context, operation, stream string, options ...trace.SpanStartOption) (context.Context, func(error)) {
