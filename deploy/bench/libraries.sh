@@ -21,7 +21,7 @@ Builds the program for Rust with CLUSTER_PROFILE, and the node unless MILLSTREAM
 the environment, such as MILLSTREAM_ENGINE. A list has commas.
 
   --languages LIST      `python` is the blocking interface [rust,python,asyncio,node,go]
-  --cases LIST          [append,producer,producer-keys,worker-1,worker-100,worker-batch,tail]
+  --cases LIST          [append,producer,producer-keys,worker-1,worker-100,worker-batch,worker-bulk,tail]
   --sizes LIST          the bytes of an entry, below a million [100,1000,64000]
   --seconds N           the measured time of a cell, such as 0.5 [1]
   --other-checkout DIR  also measures the libraries of this checkout,
@@ -29,8 +29,8 @@ the environment, such as MILLSTREAM_ENGINE. A list has commas.
 TEXT
 }
 
-languages=rust,python,asyncio,node,go cases=append,producer,producer-keys,worker-1,worker-100,worker-batch,tail sizes=100,1000,64000
-seconds=1 other_checkout='' other_node=''
+languages=rust,python,asyncio,node,go cases=append,producer,producer-keys,worker-1,worker-100,worker-batch,worker-bulk,tail
+sizes=100,1000,64000 seconds=1 other_checkout='' other_node=''
 all_languages=${languages//,/|} all_cases=${cases//,/|}
 while (($# > 0)); do
   case $1 in
@@ -57,6 +57,14 @@ write_program() {
   chmod +x "$work/$1"
 }
 
+# Whether the library of the build $1 has handlers for many entries, in its folder $2. If not, marks the programs in the other arguments.
+has_bulk() {
+  local program
+  if grep -rqE '(Consume|consume)Bulk|_bulk|bulk[:=]' "${checkouts[$1]}/client/$2"; then return; fi
+  for program in "${@:3}"; do touch "$SERVERS_DIR/.$1/$program-lacks-worker-bulk"; done
+  return 1
+}
+
 # With --workspace, the dependencies have the same features as in the other builds, and are not compiled again.
 install_for_rust() {
   local workspace=$CLUSTER_ROOT program version
@@ -73,6 +81,7 @@ install_for_rust() {
   fi
   (cd "$workspace" && cargo build --profile "$CLUSTER_PROFILE" --target-dir "${program%/*/examples/*}" --workspace --example libraries)
   cp "$program" "$work/rust-load"
+  has_bulk "$1" src rust || true
   write_program rust "${work@Q}/rust-load" millstream
   write_program rust-redis "${work@Q}/rust-load" redis
 }
@@ -82,6 +91,7 @@ install_for_python() {
   source "$CLUSTER_ROOT/client/python/tools.sh"
   use_python requirements.txt ../../deploy/bench/libraries/requirements.txt
   local command="env PYTHONPATH=${checkouts[$1]@Q}/client/python/src ${python@Q} -B ${here@Q}/libraries/load.py"
+  has_bulk "$1" python/src python asyncio || true
   write_program python "$command" blocking
   write_program asyncio "$command" asyncio
   write_program python-redis "$command" redis
@@ -90,17 +100,19 @@ install_for_python() {
 install_for_node() {
   [[ -d $work/node_modules ]] || install_node_library "$1"
   cp "$here/libraries/load.mjs" "$work"
+  has_bulk "$1" node/src node || true
   write_program node node "${work@Q}/load.mjs" millstream
   write_program node-redis node "${work@Q}/load.mjs" redis
 }
 
 install_for_go() {
-  local programs=$work work=$work/.go folder
+  local programs=$work work=$work/.go folder files=("$here"/libraries/go/{main,millstream}.go)
   # shellcheck source=SCRIPTDIR/../../client/go/tools.sh
   source "${checkouts[$1]}/client/go/tools.sh"
   can_install_compilers || servers_fail "Go needs micromamba and Debian 12 or newer"
   stage_go_module
-  go build -o "$programs/go" "$here"/libraries/go/{main,millstream}.go
+  if has_bulk "$1" go go; then files+=("$here/libraries/go/millstream_bulk.go"); fi
+  go build -o "$programs/go" "${files[@]}"
   [[ $1 == this ]] || return 0
   # Only Debian unstable has go-redis 9.
   unpack_debian sid golang-github-{redis-go-redis,cespare-xxhash-v2,dgryski-go-rendezvous}-dev

@@ -128,7 +128,9 @@ for (const language of languages) {
         // The rows of Python have redis-py.
         let text = column.file === 'asyncio-redis' ? '–' : 'skipped';
         let rate;
-        if (existsSync(`${column.cluster.folder}/${column.file}`)) {
+        if (existsSync(`${column.cluster.folder}/${column.file}-lacks-${name}`)) {
+          text = '–';
+        } else if (existsSync(`${column.cluster.folder}/${column.file}`)) {
           try {
             const costs = await (column.program ??= new Program(column.cluster, column.file)).measure(name, Number(bytes), warmUp);
             [text, rate] = [costCell(costs), costs.rate];

@@ -45,6 +45,13 @@ function millstream() {
     'worker-1': (run) => work(run, 1, () => {}),
     'worker-100': (run) => work(run, 100, () => {}),
     'worker-batch': (run) => work(run, 100, (body) => new Batch().append(run.output, { body })),
+    'worker-bulk'({ count, jobs }) {
+      const stop = new AbortController();
+      const handler = async (/** @type {unknown[]} */ deliveries) => {
+        if ((count -= deliveries.length) === 0) stop.abort();
+      };
+      return client.consumeBulk(jobs, 'workers', 100, handler, { signal: stop.signal });
+    },
     async tail({ count, jobs }) {
       for await (const { fields } of client.tail(jobs, { after: '0-0' })) if (fields.body && --count === 0) break;
     },
@@ -85,6 +92,7 @@ function redis() {
     'worker-1': (run) => work(run, 1, false),
     'worker-100': (run) => work(run, 100, false),
     'worker-batch': (run) => work(run, 100, true),
+    'worker-bulk': (run) => work(run, 100, false),
     async tail({ count, page, jobs }) {
       for (let after = '0-0'; count > 0;) {
         const [[, entries]] = await client.xread('count', page, 'streams', jobs, after);

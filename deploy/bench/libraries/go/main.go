@@ -1,4 +1,5 @@
-// The cases for Go: `PROGRAM ADDRESSES TEXT`. A program consists of this file and one of the others. ../cells.mjs describes the input.
+// The cases for Go: `PROGRAM ADDRESSES TEXT`. A program consists of this file and those of one client.
+// ../cells.mjs describes the input.
 package main
 
 import (

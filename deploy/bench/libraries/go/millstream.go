@@ -9,6 +9,9 @@ import (
 	"millstream"
 )
 
+// workInBulk is set in a file of its own, which is left out for an earlier library.
+var workInBulk func(*millstream.Client, run)
+
 func connect(addresses string) *millstream.Client {
 	return must(millstream.New(millstream.Options{Endpoints: strings.Split(addresses, ",")}))
 }
@@ -31,6 +34,8 @@ func perform(client *millstream.Client, r run) {
 			must(producer.Send(ctx, millstream.Map{"body": r.body(n)}, options...))
 		}
 		check(producer.Close(ctx))
+	case "worker-bulk":
+		workInBulk(client, r)
 	case "tail":
 		for _, err := range client.Tail(ctx, r.jobs, millstream.Start, millstream.TailOptions{}) {
 			check(err)
