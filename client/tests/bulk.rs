@@ -136,6 +136,7 @@ async fn a_failed_call_is_split_until_the_bad_entry_is_alone() {
 async fn a_delay_or_a_release_applies_to_all_entries() {
     for (failure, results) in [
         (Failure::retry_after(MOMENT, "busy"), "Fail 1 after 100 ms: busy, Fail 2 after 100 ms: busy"),
+        (Failure::wait(MOMENT, "closed"), "Wait 1 after 100 ms: closed, Wait 2 after 100 ms: closed"),
         (Failure::release(), "Release 1, Release 2"),
     ] {
         let test = Test::new(&["a"; 2]);
@@ -284,15 +285,20 @@ async fn a_call_has_one_span_that_is_linked_to_each_entry() {
     test.cluster.provide_in("traceparent", &parents.each_ref().map(String::as_str));
     test.consumer = Consumer::new(&test.client.with_tracing(), "s", "g", "c");
     let handler = async |deliveries: Vec<Delivery>, _| {
-        deliveries[0].fail("busy");
+        deliveries[0].fail(if deliveries[0].token == 3 { "busy".into() } else { Failure::wait(MOMENT, "") });
         Ok(())
     };
     assert_eq!(test.run(2, handler).await, "12 3");
+    test.cluster.provide(&["a"]);
+    assert_eq!(test.run(2, handler).await, "1");
     let summary = |span: &SpanData| {
         let links: Vec<_> = span.links.iter().map(|link| link.span_context.span_id().to_bytes()[7]).collect();
         let count = span.attributes.iter().find(|it| it.key.as_str() == "messaging.batch.message_count");
         (links, span.parent_span_id.to_bytes()[7], count.map(|it| it.value.to_string()), span.status != Status::Unset)
     };
     let spans: Vec<_> = spans.0.lock().expect("not poisoned").iter().map(summary).collect();
-    assert_eq!(spans, [(vec![1, 2], 0, Some("2".to_owned()), false), (vec![3], 3, None, true)]);
+    assert_eq!(
+        spans,
+        [(vec![1, 2], 0, Some("2".to_owned()), false), (vec![3], 3, None, true), (vec![], 0, None, false)]
+    );
 }

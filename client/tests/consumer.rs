@@ -150,6 +150,55 @@ async fn a_handler_chooses_the_delay_of_its_retry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wait_is_no_failure_and_takes_any_delay() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"; 3]);
+    let handler = async |delivery: Delivery| match delivery.token {
+        1 => Err(Failure::wait(Duration::ZERO, "")),
+        2 => Err(Failure::wait(Duration::MAX, "closed")),
+        _ => Err(Failure::hold_tenant(MOMENT, "busy")),
+    };
+    let totals = consumer(&cluster.client(&["a:1"])).prefetch(0).run_until(sleep(LEASE), handler).await;
+    assert_eq!((totals.clone().map(|totals| totals.waited), counts(totals)), (Ok(3), [0; 6]));
+    assert_eq!(
+        cluster.consume_messages(),
+        [
+            "Wait 1 after 1 ms:",
+            "Wait 2 after 2592000000 ms: closed",
+            "Wait 3 with its tenant after 100 ms: busy",
+            "drain"
+        ]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_shrinks_the_window_only_if_it_holds_the_tenant() {
+    for (wait, windows) in [(Failure::wait(LEASE, ""), &[256][..]), (Failure::hold_tenant(LEASE, ""), &[256, 0, 1])] {
+        let cluster = Cluster::new(&["a:1"]);
+        cluster.provide(&["a"; 1_000]);
+        let handler = move |job: Delivery| std::future::ready(if job.token < 600 { Ok(()) } else { Err(wait.clone()) });
+        consumer(&cluster.client(&["a:1"])).run_until(sleep(MOMENT), handler).await.expect("a complete shutdown");
+        assert_eq!(&cluster.windows()[7..], windows);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_hold_ends_the_consumer() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"]);
+    cluster.script(
+        "a:1",
+        "settlements",
+        [Step::Refuse(ErrorReason::InvalidArgument, &[("field", "settlements.hold_tenant")])],
+    );
+    let ended = consumer(&cluster.client(&["a:1"])).run(async |_| Err(Failure::hold_tenant(LEASE, ""))).await;
+    assert!(
+        matches!(&ended, Err(ConsumerError::Refused(it)) if it.metadata("field") == Some("settlements.hold_tenant")),
+        "{ended:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_entry_whose_result_finds_no_room_is_released_instead_of_failed() {
     // The wait for room ends at the handler's timeout, or at the client's deadline.
     for timeout in [MOMENT, 10 * LEASE] {

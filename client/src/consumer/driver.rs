@@ -234,11 +234,13 @@ impl Driver<'_> {
 
     fn finish_handler(&mut self, Ended { mut deliveries, verdict, started }: Ended, now: Instant) {
         self.window.record(now.duration_since(started), deliveries.len() as u32);
-        // A circuit breaker cannot stop the entries that wait here, and more retries often follow a retry.
+        // A circuit breaker or the hold of a tenant cannot stop the entries that wait here, and more retries often follow a retry.
         let mut expects_failures = false;
         deliveries.retain_mut(|delivery| {
             let settlement = verdict.settlement(delivery);
-            expects_failures |= settlement != Some(SettleAction::Ack) || 1 < delivery.delivery_count;
+            let spares_others =
+                matches!(settlement, Some(SettleAction::Ack | SettleAction::Wait { hold_tenant: false, .. }));
+            expects_failures |= !spares_others || 1 < delivery.delivery_count;
             let Some(action) = settlement else { return true };
             self.leases.finish(delivery.key, action);
             false

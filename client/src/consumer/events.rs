@@ -72,6 +72,8 @@ pub struct ConsumerTotals {
     pub leases_lost: u64,
     /// See [`ConsumerEvent::OutcomeUnknown`].
     pub outcomes_unknown: u64,
+    /// The handler let the entry [wait](crate::Failure::wait).
+    pub waited: u64,
 }
 
 /// Why a consumer ended other than by a complete shutdown.
@@ -151,6 +153,7 @@ impl Reporter {
                     totals.rejected += 1;
                 }
                 SettleAction::Release => totals.released += 1,
+                SettleAction::Wait { .. } => totals.waited += 1,
                 SettleAction::Extend => {}
             },
             ConsumerEvent::LeaseLost { id } => {

@@ -22,6 +22,25 @@ impl Failure {
         Self(SettleAction::FailWithDelay(cut(&reason), delay.min(SettleAction::DELAY_MAX)))
     }
 
+    /// The entry cannot be processed yet, for example after HTTP 429, and is delivered again after `delay`. This is no failure: the
+    /// delivery does not count, also not for a circuit breaker. The entry keeps its place in its ordering key, and can still expire.
+    ///
+    /// The delay is brought into the range from 1 ms to [`SettleAction::DELAY_MAX`]. The reason may be empty.
+    pub fn wait(delay: Duration, reason: impl fmt::Display) -> Self {
+        Self::waiting(delay, &reason, false)
+    }
+
+    /// Like [`wait`](Self::wait), but the group delivers no other entry of the same tenant for that time either. If its policy has no
+    /// field for tenants, the consumer ends with INVALID_ARGUMENT.
+    pub fn hold_tenant(delay: Duration, reason: impl fmt::Display) -> Self {
+        Self::waiting(delay, &reason, true)
+    }
+
+    fn waiting(delay: Duration, reason: &dyn fmt::Display, hold_tenant: bool) -> Self {
+        let delay = delay.clamp(Duration::from_millis(1), SettleAction::DELAY_MAX);
+        Self(SettleAction::Wait { delay, reason: cut(reason), hold_tenant })
+    }
+
     /// The entry is not delivered again. It becomes a dead letter; without a dead-letter stream it stays pending.
     pub fn reject(reason: impl fmt::Display) -> Self {
         Self(SettleAction::Reject(cut(&reason)))

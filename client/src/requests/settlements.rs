@@ -26,24 +26,39 @@ pub enum SettleAction {
     /// Like `Fail`, but the entry waits for this time instead of its backoff: at most [`SettleAction::DELAY_MAX`]. The
     /// group must have a policy.
     FailWithDelay(String, Duration),
+    /// The entry cannot be processed yet. The delivery does not count, also not for a circuit breaker. The entry keeps its place in its
+    /// ordering key, and can still expire. The group must have a policy.
+    Wait {
+        /// The entry is delivered again after this time: 1 ms to [`SettleAction::DELAY_MAX`].
+        delay: Duration,
+        /// What the entry waits for. It may be empty.
+        reason: String,
+        /// The group delivers no other entry of the same tenant for that time either. Its policy must have a field for tenants.
+        hold_tenant: bool,
+    },
 }
 
 impl SettleAction {
     /// The server's limit for a reason.
     pub const REASON_BYTES_MAX: usize = 1_024;
-    /// The server's limit for the delay of a failure: 30 days.
+    /// The server's limit for the delay of a failure or a wait: 30 days.
     pub const DELAY_MAX: Duration = Duration::from_secs(30 * 86_400);
 
     pub(crate) fn settlement(self, id: EntryId, token: u64) -> pb::Settlement {
-        let delay_ms = if let Self::FailWithDelay(_, delay) = &self { Some(ms(*delay)) } else { None };
+        let (delay_ms, hold_tenant) = match &self {
+            Self::FailWithDelay(_, delay) => (Some(ms(*delay)), false),
+            Self::Wait { delay, hold_tenant, .. } => (Some(ms(*delay)), *hold_tenant),
+            _ => (None, false),
+        };
         let (action, reason) = match self {
             Self::Ack => (pb::SettleAction::Ack, String::new()),
             Self::Extend => (pb::SettleAction::Extend, String::new()),
             Self::Release => (pb::SettleAction::Release, String::new()),
             Self::Fail(reason) | Self::FailWithDelay(reason, _) => (pb::SettleAction::Fail, reason),
             Self::Reject(reason) => (pb::SettleAction::Reject, reason),
+            Self::Wait { reason, .. } => (pb::SettleAction::Wait, reason),
         };
-        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason, delay_ms, hold_tenant: false }
+        pb::Settlement { id: Some(to_id(id)), token, action: action.into(), reason, delay_ms, hold_tenant }
     }
 }
 

@@ -134,8 +134,9 @@ impl Node {
     }
 
     fn record(&self, settlement: &pb::Settlement) -> pb::SettlementResult {
-        let pb::Settlement { id, token, action, ref reason, delay_ms, .. } = *settlement;
-        let delay = delay_ms.map(|ms| format!("after {ms} ms: ")).unwrap_or_default();
+        let pb::Settlement { id, token, action, ref reason, delay_ms, hold_tenant } = *settlement;
+        let tenant = if hold_tenant { "with its tenant " } else { "" };
+        let delay = delay_ms.map(|ms| format!("{tenant}after {ms} ms: ")).unwrap_or_default();
         let deliveries = &mut self.cluster.world().deliveries;
         deliveries.messages.push(format!("{:?} {token} {delay}{reason}", settlement.action()).trim_end().to_owned());
         pb::SettlementResult { id, token, action, accepted: !deliveries.lost.contains(&token) }

@@ -37,7 +37,8 @@ The command reads one line of JSON from stdin:
 Its exit code decides:
   0         acknowledges the entry
   65        rejects it: it is not delivered again, and goes to the dead-letter stream if the policy has one
-  75        fails the delivery; if the last line of stderr is like `Retry-After: 30`, the entry waits that many seconds
+  75        fails the delivery; if the last line of stderr is like `Retry-After: 30`, the entry waits that many seconds.
+            With `Wait: 30` instead, the delivery does not count; `Hold-Tenant: 30` also holds back the entry's tenant
   126, 127  the shell cannot run a program: the entry is returned, and the consumer stops
   others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
 Ctrl-C or SIGTERM lets the running commands finish; a second signal after more than a second kills them, and returns
@@ -127,11 +128,15 @@ impl Consume {
     }
 }
 
-/// The last two counts are rare, and are left out if they are 0.
+/// The last three counts are rare, and are left out if they are 0.
 fn summary(totals: ConsumerTotals) -> String {
     let mut text =
         format!("{} acknowledged, {} failed, {} rejected", totals.acknowledged, totals.failed, totals.rejected);
-    for (count, name) in [(totals.leases_lost, "with a lost lease"), (totals.outcomes_unknown, "unconfirmed")] {
+    for (count, name) in [
+        (totals.waited, "returned to wait"),
+        (totals.leases_lost, "with a lost lease"),
+        (totals.outcomes_unknown, "unconfirmed"),
+    ] {
         if 0 < count {
             text.push_str(&format!(", {count} {name}"));
         }
@@ -178,13 +183,7 @@ impl Worker {
             Some(0) => Ok(()),
             _ if self.is_killing.load(Ordering::Relaxed) => Err(Failure::release()),
             Some(EXIT_REJECT) => Err(Failure::reject(reason(format!("exit code {EXIT_REJECT}")))),
-            Some(EXIT_RETRY_LATER) => {
-                let reason = reason(format!("exit code {EXIT_RETRY_LATER}"));
-                Err(match retry_after(&stderr) {
-                    Some(delay) => Failure::retry_after(delay, reason),
-                    None => Failure::retry(reason),
-                })
-            }
+            Some(EXIT_RETRY_LATER) => Err(try_later(&stderr, reason(format!("exit code {EXIT_RETRY_LATER}")))),
             Some(code) if EXIT_CANNOT_RUN.contains(&code) => Err(self.give_up(format!(
                 "exit code {code} means that a program is missing or not executable; check its path and permissions"
             ))),
@@ -213,13 +212,15 @@ impl Worker {
     }
 }
 
-/// The delay in a last line `Retry-After: TIME`. As in HTTP, case is ignored and a plain number is seconds.
-fn retry_after(stderr: &str) -> Option<Duration> {
-    let (name, time) = stderr.lines().next_back()?.split_once(':')?;
-    if !name.trim().eq_ignore_ascii_case("retry-after") {
-        return None;
+/// What a command asks for in a last line such as `Retry-After: TIME`. As in HTTP, case is ignored and a plain number is seconds.
+fn try_later(stderr: &str, reason: String) -> Failure {
+    let (name, time) = stderr.lines().next_back().and_then(|line| line.split_once(':')).unwrap_or_default();
+    match (name.trim().to_ascii_lowercase().as_str(), duration::parse_or(time.trim(), Unit::Seconds)) {
+        ("retry-after", Ok(delay)) => Failure::retry_after(delay, reason),
+        ("wait", Ok(delay)) => Failure::wait(delay, reason),
+        ("hold-tenant", Ok(delay)) => Failure::hold_tenant(delay, reason),
+        _ => Failure::retry(reason),
     }
-    duration::parse_or(time.trim(), Unit::Seconds).ok()
 }
 
 /// Writes failures and changes of the node to stderr.

@@ -308,11 +308,13 @@ async fn a_refused_acknowledgement_names_both_causes() {
 async fn a_command_asks_for_a_delay_with_exit_code_75() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
-    cluster.provide(&["seconds", "unit", "invalid", "other"]);
+    cluster.provide(&["seconds", "unit", "invalid", "other", "closed", "tenant"]);
     let command = r"read -r entry; case $entry in
         *seconds*) printf 'busy\nRetry-After: 30\r\n' >&2; exit 75;;
         *unit*) echo retry-after: 2d >&2; exit 75;;
         *invalid*) echo Retry-After: soon >&2; exit 75;;
+        *closed*) echo Wait: 30 >&2; exit 75;;
+        *tenant*) echo hold-tenant: 0 >&2; exit 75;;
         *) echo Retry-After: 30 >&2; exit 1;; esac";
     let _job = Job::start(&node, command, &[]);
     let expected = [
@@ -320,8 +322,10 @@ async fn a_command_asks_for_a_delay_with_exit_code_75() {
         "Fail 2 after 172800000 ms: exit code 75: retry-after: 2d",
         "Fail 3 exit code 75: Retry-After: soon",
         "Fail 4 exit code 1: Retry-After: 30",
+        "Wait 5 after 30000 ms: exit code 75: Wait: 30",
+        "Wait 6 with its tenant after 1 ms: exit code 75: hold-tenant: 0",
     ];
-    assert_eq!(messages(&cluster, 4), expected);
+    assert_eq!(messages(&cluster, 6), expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
