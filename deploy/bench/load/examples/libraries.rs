@@ -15,6 +15,9 @@ use tokio::sync::Notify;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// The entries for one call of a handler in the case `worker-bulk`.
+const BULK: u32 = 100;
+
 struct Run {
     case: String,
     count: usize,
@@ -88,6 +91,7 @@ async fn with_millstream(client: &Client, run: Run) -> Result<()> {
             let mut entries = pin!(client.tail(Tail::of(&run.jobs).after(EntryId::MIN)).take(run.count));
             while entries.try_next().await?.is_some() {}
         }
+        "worker-bulk" => work_in_bulk(client, run).await?,
         _ => work(client, run).await?,
     }
     Ok(())
@@ -112,6 +116,32 @@ async fn work(client: &Client, run: Run) -> Result<()> {
         }
     };
     consumer.run_until(stopped.notified(), handler).await?;
+    Ok(())
+}
+
+/// The library of 0.7.0 has no bulk handlers. Rust prefers the library's own method, so this one only lets the program compile without it.
+#[allow(dead_code, reason = "only for the library of another checkout")]
+trait WithoutBulk {
+    async fn run_bulk_until<F>(&self, _: impl Future, _: u32, _: impl Fn(Vec<Delivery>) -> F) -> Result<()>
+    where
+        F: Future<Output = std::result::Result<(), millstream_client::Failure>>,
+    {
+        Err("this library has no bulk handlers".into())
+    }
+}
+
+impl WithoutBulk for Consumer {}
+
+async fn work_in_bulk(client: &Client, run: Run) -> Result<()> {
+    let (left, stop) = (AtomicUsize::new(run.count), Arc::new(Notify::new()));
+    let stopped = stop.clone();
+    let handler = move |jobs: Vec<Delivery>| {
+        if left.fetch_sub(jobs.len(), Ordering::Relaxed) == jobs.len() {
+            stop.notify_one();
+        }
+        async { Ok(()) }
+    };
+    Consumer::new(client, &run.jobs, "workers", "worker").run_bulk_until(stopped.notified(), BULK, handler).await?;
     Ok(())
 }
 
