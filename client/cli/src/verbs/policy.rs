@@ -29,7 +29,7 @@ pub(crate) enum PolicyVerb {
         /// The consumer group
         group: String,
     },
-    /// Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME)
+    /// Continues the deliveries of a paused group, closes its circuit breaker, and ends the holds of its tenants (XGROUP RESUME)
     Resume {
         /// The stream
         stream: String,

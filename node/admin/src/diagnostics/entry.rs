@@ -157,7 +157,7 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
 /// A limit for each value holds back only the entries that have the stage for it.
 fn waits_for_rate_limit(group: &GroupFacts) -> bool {
     let limit = group.info.policy.as_ref().and_then(|policy| policy.rate_limit.as_ref());
-    group.info.is_rate_limited && group.tenants_on_hold == 0 && limit.is_some_and(|limit| limit.field.is_none())
+    group.info.is_rate_limited && limit.is_some_and(|limit| limit.field.is_none())
 }
 
 /// Adds what keeps the group from delivering an entry that waits for a reader.

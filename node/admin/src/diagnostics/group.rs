@@ -107,18 +107,19 @@ fn progress(facts: &GroupFacts) -> Explanation {
 
 /// Explains a group that waits for its rate limit, for the limit of its tenants, or for the end of their holds.
 fn at_limit(facts: &GroupFacts) -> Option<Explanation> {
-    if 0 < facts.tenants_on_hold {
-        // While other tenants have entries, the holds are not what the group waits for.
-        let explanation = Explanation::new(Finding::RateLimited, "The group has nothing to deliver now.", END_HOLDS);
-        return facts.offers_nothing.then(|| explanation.and(facts.rate_limit()).and(facts.tenant_limit()));
-    }
     if is_rate_limited(facts) {
         let explanation = Explanation::new(Finding::RateLimited, "The group waits for its rate limit.", RAISE_RATE);
         return Some(explanation.and(facts.rate_limit()));
     }
     let has_room = facts.setting(|policy| policy.max_in_flight).is_none_or(|max| facts.info.in_flight < max);
-    let sentence = facts.tenant_limit().filter(|_| facts.offers_nothing && has_room)?;
-    Some(Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT))
+    match facts.tenant_limit() {
+        _ if !facts.offers_nothing || !has_room => None,
+        Some(sentence) => Some(Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT)),
+        None if 0 < facts.tenants_on_hold => {
+            Some(Explanation::new(Finding::RateLimited, "The group has nothing to deliver now.", END_HOLDS))
+        }
+        None => None,
+    }
 }
 
 /// A group also has the condition `Behind` after a loss, although none of its entries is late.

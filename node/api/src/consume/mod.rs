@@ -582,7 +582,15 @@ impl<'a> Consumer<'a> {
                 let sent = std::mem::replace(&mut settlements, rest);
                 let extended_id = |it: &Settlement| matches!(it.action, SettleAction::Extend).then_some(it.id);
                 let extended: Vec<_> = sent.iter().map(extended_id).collect();
-                let results = self.settle(sent).await?;
+                let without_waits = releasing_waits(&sent);
+                let results = self.settle(sent).await;
+                // The policy or an unfinished upgrade can rule out a wait. The jobs that were sent with it must not run again for that.
+                if results.is_err()
+                    && let Some(without_waits) = without_waits
+                {
+                    self.settle(without_waits).await?;
+                }
+                let results = results?;
                 // An entry that was cancelled between two calls of the client is in no window.
                 let refused = extended.into_iter().zip(&results).filter(|(_, result)| !result.accepted);
                 self.window.lock().note_lost(refused.filter_map(|(id, _)| id));
@@ -635,6 +643,19 @@ impl<'a> Consumer<'a> {
         let reply = self.api.service.execute(None, &caller, &command).await?.outcome?;
         Ok(pb::SettleRequest::response(&command, reply, &mut Payloads::new(Vec::new()))?.results)
     }
+}
+
+/// The same settlements with a release in place of each wait; `None` if there is no wait.
+fn releasing_waits(settlements: &[Settlement]) -> Option<Vec<Settlement>> {
+    let is_wait = |settlement: &Settlement| matches!(settlement.action, SettleAction::Wait { .. });
+    let replace = |settlement: &Settlement| {
+        if is_wait(settlement) {
+            Settlement { action: SettleAction::Release, delay_ms: None, ..*settlement }
+        } else {
+            settlement.clone()
+        }
+    };
+    settlements.iter().any(is_wait).then(|| settlements.iter().map(replace).collect())
 }
 
 /// Extends the lease of the delivery with this token of the API.

@@ -64,7 +64,7 @@ impl Flow {
     }
 
     pub(crate) fn is_rate_limited(&self) -> bool {
-        self.buckets.values().any(|bucket| bucket.is_blocked)
+        self.buckets.values().any(|bucket| bucket.is_blocked && !bucket.is_held)
     }
 
     /// The ends of the waits for the circuit breaker and the rate limit.

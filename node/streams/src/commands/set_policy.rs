@@ -109,7 +109,7 @@ impl Apply for SetPolicy {
 
 /// Pauses or resumes a group, with or without a policy (XGROUP PAUSE, XGROUP RESUME). A paused group gives no consumer
 /// another entry.
-/// Acknowledgements and leases continue. Resuming also closes an open circuit breaker.
+/// Acknowledgements and leases continue. Resuming also closes an open circuit breaker, and ends the holds of tenants.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PauseGroup {
     #[n(0)]

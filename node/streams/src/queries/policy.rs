@@ -40,7 +40,7 @@ pub struct PolicyInfo {
     #[n(9)]
     #[cbor(with = "codec::flag", has_nil)]
     pub is_circuit_open: bool,
-    /// Entries of the group or of a value wait for the rate limit, or a tenant is on hold.
+    /// Entries of the group or of a value wait for the rate limit.
     #[n(10)]
     #[cbor(with = "codec::flag", has_nil)]
     pub is_rate_limited: bool,

@@ -300,7 +300,12 @@ impl State {
             }
             // Deferred entries wait for pending ones and not for a reader, and so does an entry in its backoff.
             let next = stream.entries.early_id_after(group.position().last_id());
-            let ready = if group.policy().is_some() { group.queue().ready_count() } else { pending.released() };
+            let ready = match group.policy() {
+                // No consumer can get the ready entries of a tenant on hold.
+                Some(_) if 0 < index.turns.held_count() => group.queue().has_ready_entries().into(),
+                Some(_) => group.queue().ready_count(),
+                None => pending.released(),
+            };
             let is_late = next.is_some_and(|id| age_ms(id, now_ms).is_none_or(|ms| LATE_MS <= ms))
                 || 0 < ready && has_late_pending
                 || 0 < group.available(&stream.entries)

@@ -1,5 +1,6 @@
 //! Waits that a consumer asks for.
 
+use millstream_streams::GroupHealth;
 use millstream_streams_model::Model;
 
 use crate::jobs::Jobs;
@@ -108,8 +109,20 @@ fn a_hold_stops_only_its_tenant_and_outlasts_a_restart_and_a_new_rate() {
         assert!(jobs.read("ada", 9).is_empty(), "{first}, then {second}");
         jobs.wait(1_100);
         assert_eq!(jobs.drain(9), [1, 2], "{first}, then {second}");
-        assert!(!jobs.info().is_rate_limited);
     }
+}
+
+#[test]
+fn a_hold_neither_makes_nor_hides_a_stuck_group() {
+    let mut jobs = checked("FAIRBY tenant");
+    jobs.add(2, "tenant a");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.run("XFAIL s g ada busy WAIT 86400000 HOLDTENANT 1");
+    jobs.wait(3_600_000);
+    assert_eq!(jobs.report().health, GroupHealth::Behind);
+    jobs.add(1, "tenant b");
+    jobs.wait(3_600_000);
+    assert_eq!(jobs.report().health, GroupHealth::Stuck);
 }
 
 #[test]

@@ -77,6 +77,11 @@ impl Turns {
         self.held_count
     }
 
+    /// Returns true if a value is blocked that is not on hold.
+    pub(crate) fn is_rate_limited(&self) -> bool {
+        self.held_count < self.blocked.len() as u64
+    }
+
     /// Estimates how many entries can be delivered now. It is 0 only if none can.
     pub(crate) fn available(&self) -> u64 {
         if self.blocked.is_empty() && self.in_flight_max.is_none() { self.len() } else { self.open.len() as u64 }

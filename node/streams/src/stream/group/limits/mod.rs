@@ -231,7 +231,7 @@ impl Limits {
 
     /// When the first wait for the circuit breaker or for a rate limit ends, in milliseconds of the state's clock.
     pub(super) fn deadline_ms(&self, turns: &Turns) -> Option<u64> {
-        let flow = self.flow()?;
+        let Some(flow) = self.flow() else { return turns.deadline_ms() };
         let deadlines = [flow.circuit.paused_until_ms, flow.bucket.blocked_until_ms(), turns.deadline_ms()];
         deadlines.into_iter().flatten().min()
     }

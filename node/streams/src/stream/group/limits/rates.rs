@@ -21,9 +21,9 @@ impl Limits {
         self.flow().and_then(|flow| flow.bucket.blocked_until_ms()).max(of_value)
     }
 
-    /// Returns true if entries of the group or of a value wait for the rate limit, or for the end of a hold.
+    /// Returns true if entries of the group or of a value wait for the rate limit. Holds do not count.
     pub(crate) fn is_rate_limited(&self, turns: &Turns) -> bool {
-        self.flow().is_some_and(|flow| flow.bucket.is_blocked) || turns.deadline_ms().is_some()
+        self.flow().is_some_and(|flow| flow.bucket.is_blocked) || turns.is_rate_limited()
     }
 
     /// Counts the deliveries of a read, also none. `has_more`: further entries wait.
