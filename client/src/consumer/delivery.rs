@@ -61,7 +61,8 @@ impl Delivery {
     /// deliveries atomically, except those that have a [failure](Self::fail). If none is left, nothing is stored, and this returns `None`.
     ///
     /// If one of the leases is lost, nothing is stored, and the other entries are released. After another refusal, the handler is called
-    /// again with each half of its entries. Both happen whatever the handler returns.
+    /// again with each half of its entries. Both happen whatever the handler returns. **Return the error nevertheless:** `Ok` acknowledges
+    /// a single entry without its results, and all entries if a stream had no room.
     ///
     /// If the deliveries are from different consumers, or their call of the handler has ended, the error is INVALID_ARGUMENT.
     pub async fn ack_all_with(

@@ -174,7 +174,7 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
     if is_on_time(&facts.report) {
         let sentence = format!("The group is up to date: it has read all entries, and {pending} pending.");
         let next_step = if 0 < facts.info.in_backoff {
-            format!("Some entries have failed. Explain a pending one, such as {id}, to see why.")
+            format!("Some entries have failed, or were asked to wait. Explain a pending one, such as {id}, to see why.")
         } else {
             NOTHING_TO_DO.to_owned()
         };
