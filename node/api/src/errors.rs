@@ -206,6 +206,10 @@ impl ApiError {
         reasons::by_number(self.reason).is_some_and(|traits| traits.retryable)
     }
 
+    pub(crate) fn is_invalid_argument(&self) -> bool {
+        self.reason == i32::from(ErrorReason::InvalidArgument)
+    }
+
     /// The reason, and the field it is about.
     #[cfg(test)]
     pub(crate) fn details(&self) -> (ErrorReason, Option<&str>) {

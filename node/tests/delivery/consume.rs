@@ -542,12 +542,12 @@ fn invalid_messages_end_the_call_with_a_reason() {
 }
 
 #[test]
-fn a_refused_wait_is_released_and_the_acknowledgement_beside_it_counts() {
+fn a_refused_wait_ends_the_call_after_the_other_entries_are_settled() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
-        let mut redis = prepare(&cluster, 1, "LEASE 60000", 2).await;
-        let mut call = Call::start(&cluster, 1, 2, 0).await;
-        let (entries, _) = call.receive(2, 0).await;
+        let mut redis = prepare(&cluster, 1, "LEASE 60000", 3).await;
+        let mut call = Call::start(&cluster, 1, 3, 0).await;
+        let (entries, _) = call.receive(3, 0).await;
         redis.ask("XGROUP PAUSE s g").await;
         let of = |entry: &pb::LeasedEntry, action: pb::SettleAction| pb::Settlement {
             id: entry.entry.as_ref().and_then(|entry| entry.id),
@@ -558,6 +558,10 @@ fn a_refused_wait_is_released_and_the_acknowledgement_beside_it_counts() {
         let hold =
             pb::Settlement { delay_ms: Some(60_000), hold_tenant: true, ..of(&entries[1], pb::SettleAction::Wait) };
         call.send(Sent::Settle(pb::Settlements { settlements: vec![of(&entries[0], Ack), hold] }));
+        assert_eq!(call.receive(0, 2).await.1, [true, true]);
+        assert!(call.is_silent().await);
+        call.send(settle(&entries[2], Ack, ""));
+        assert_eq!(call.receive(0, 1).await.1, [true]);
         check_refused(call.next().await, "INVALID_ARGUMENT", &[("field", "settlements.hold_tenant")]);
         let info = redis.ask("XINFO POLICY s g").await;
         assert!(info.contains(r#""in-flight" :0"#) && info.contains(r#""ready" :1"#), "{info}");

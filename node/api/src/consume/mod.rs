@@ -204,6 +204,8 @@ impl Requests {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Delivering,
+    /// The call ends with an error as soon as the client has settled its entries.
+    Failing,
     /// The client wants no more entries, but still settles.
     Draining,
     /// The client settles nothing more on this call.
@@ -371,6 +373,7 @@ impl<'a> Consumer<'a> {
                 Err(error) => return Err(error.into()),
             }
         }
+        self.left(Phase::Failing).await;
         if *self.phase.borrow() == Phase::Draining {
             self.send(Sent::Drained(true)).await;
         }
@@ -571,9 +574,23 @@ impl<'a> Consumer<'a> {
     }
 
     /// Executes the client's messages until it closes its side. The messages before an invalid one take effect.
+    ///
+    /// The policy or an unfinished upgrade can rule out a wait. That entry is released, and the error follows when the client has settled
+    /// its other entries. Otherwise their leases would expire, which uses up a delivery of each.
     async fn settle_all(&self, requests: impl futures::Stream<Item = Result<Received>> + Unpin) -> Result<()> {
         let mut arrived = requests.ready_chunks(MESSAGES_MAX);
-        while let Some(messages) = arrived.next().await {
+        let mut refusal = None;
+        let is_empty = |window: &mut Window| {
+            window.forget_expired(Instant::now());
+            (window.len() == 0).then_some(())
+        };
+        loop {
+            let messages = tokio::select! {
+                biased;
+                messages = arrived.next() => messages,
+                () = self.wait_for_window(is_empty), if refusal.is_some() => None,
+            };
+            let Some(messages) = messages else { return refusal.map_or(Ok(()), Err) };
             let mut settlements = Vec::new();
             let accepted = messages.into_iter().try_for_each(|message| self.accept(message?, &mut settlements));
             self.note_in_window(&settlements);
@@ -583,14 +600,16 @@ impl<'a> Consumer<'a> {
                 let extended_id = |it: &Settlement| matches!(it.action, SettleAction::Extend).then_some(it.id);
                 let extended: Vec<_> = sent.iter().map(extended_id).collect();
                 let without_waits = releasing_waits(&sent);
-                let results = self.settle(sent).await;
-                // The policy or an unfinished upgrade can rule out a wait. The jobs that were sent with it must not run again for that.
-                if results.is_err()
-                    && let Some(without_waits) = without_waits
-                {
-                    self.settle(without_waits).await?;
-                }
-                let results = results?;
+                let results = match (self.settle(sent).await, without_waits) {
+                    (Err(error), Some(without_waits)) if error.is_invalid_argument() => {
+                        refusal.get_or_insert(error);
+                        if *self.phase.borrow() == Phase::Delivering {
+                            self.phase.send_replace(Phase::Failing);
+                        }
+                        self.settle(without_waits).await?
+                    }
+                    (results, _) => results?,
+                };
                 // An entry that was cancelled between two calls of the client is in no window.
                 let refused = extended.into_iter().zip(&results).filter(|(_, result)| !result.accepted);
                 self.window.lock().note_lost(refused.filter_map(|(id, _)| id));
@@ -598,7 +617,6 @@ impl<'a> Consumer<'a> {
             }
             accepted?;
         }
-        Ok(())
     }
 
     fn accept(&self, message: Received, settlements: &mut Vec<Settlement>) -> Result<()> {
