@@ -171,11 +171,12 @@ func (w *worker) complete(ctx context.Context, task *task, batch *Batch, err err
 
 // acceptResult ends a task whose handler has returned no error, or sets isStoring if its batch must be stored first.
 func (w *worker) acceptResult(task *task, batch *Batch) error {
-	task.succeeded = make([]*job, 0, len(task.jobs))
-	for i, job := range task.jobs {
-		if task.states[i].end() == nil {
-			task.succeeded = append(task.succeeded, job)
-		}
+	hasFailures := false
+	for i := range task.states {
+		hasFailures = task.states[i].end() != nil || hasFailures
+	}
+	if task.succeeded = task.jobs; hasFailures {
+		task.succeeded = slices.DeleteFunc(slices.Clone(task.jobs), func(job *job) bool { return job.state.failure != nil })
 	}
 	switch {
 	// Only an acknowledgement keeps a batch from being stored twice.

@@ -212,9 +212,10 @@ func (w *worker) extendLeases() {
 
 // settle reports the end of some deliveries, and repeats that until a node confirms it.
 func (w *worker) settle(outcome outcome, jobs ...*job) {
-	settlements := convertAll(jobs, outcome.of)
+	settlements := make([]*pb.Settlement, len(jobs))
 	for i, job := range jobs {
 		w.forget(job)
+		settlements[i] = outcome.of(job)
 		w.unconfirmed[job.Token] = settlements[i]
 	}
 	if w.call != nil && len(jobs) > 0 {

@@ -245,7 +245,8 @@ export class Worker {
       const entries = this.#repeats[0] ?? this.#waiting.slice(0, this.#bulkSize).map(({ entry }) => entry);
       if (!this.#subscription.prepare(entries, now)) break;
       if (isRepeat) this.#repeats.shift();
-      else this.#waiting.splice(0, entries.length);
+      // Unlike `splice`, this does not move the rest of a long array.
+      else for (let left = entries.length; left > 0; left--) this.#waiting.shift();
       this.#movedAt = now;
       void this.#process({ entries, deliveries: entries.map((entry) => new Delivery(entry)), isRepeat, startedAt: now });
     }
