@@ -16,6 +16,8 @@ import { costCell, hostAndPort, meter, payload, pipelined } from '../meters.mjs'
 const RUN_ENTRIES_MAX = 100_000;
 const RUN_BYTES_MAX = 50e6;
 const RUN_MS_MAX = 60_000;
+/** The entries for one call of a handler in the case `worker-bulk`. */
+const BULK_ENTRIES = 100;
 /** The time to warm up, relative to the measured time. V8 optimises code only after some thousand calls. */
 const WARM_UP = { usual: 0.3, newCodeInV8: 2 };
 
@@ -72,9 +74,12 @@ class Program {
    */
   async repeat(name, bytes, ms, last) {
     const sum = { count: 0, ms: 0, client: 0, servers: 0 };
+    // The last call of a run would otherwise wait 50 ms for entries that never come.
+    const step = name === 'worker-bulk' ? Math.min(BULK_ENTRIES, entriesMax(bytes)) : 1;
     while (sum.ms < 0.8 * ms) {
       const fitting = last ? Math.ceil((last.count * (ms - sum.ms)) / last.ms) : 10;
-      const run = await this.run(name, Math.min(fitting, entriesMax(bytes)), bytes);
+      const steps = Math.min(Math.ceil(fitting / step), Math.floor(entriesMax(bytes) / step));
+      const run = await this.run(name, steps * step, bytes);
       for (const key of /** @type {const} */ (['count', 'ms', 'client', 'servers'])) sum[key] += run[key];
       last = run;
     }
