@@ -33,9 +33,14 @@ export function problemOf(result: unknown, isBulk: boolean): string | undefined 
   if (isBatch(result) && !(result instanceof Batch)) return 'returned a Batch of another copy of millstream-client';
   if (!Array.isArray(result)) return undefined;
   if (result.some(isBatch)) return 'returned an array of batches; add all operations to one Batch';
-  if (isBulk && result.some(isError)) return 'returned an array with errors; pass each to `fail` of its delivery';
+  if (isBulk && result.some((item) => isError(item) || isRejection(item))) return 'returned an array with errors; pass each to `fail` of its delivery';
   if (isBulk && result.some(isPromise)) return 'returned an array of promises; await them';
   return undefined;
+}
+
+/** Recognises a failure among the results of `Promise.allSettled`. */
+function isRejection(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'reason' in value && 'status' in value && value.status === 'rejected';
 }
 
 function isBatch(value: unknown): boolean {

@@ -184,6 +184,7 @@ scenario('a wrong size or result ends the worker, and fails no entry', async ({ 
   for (const each of [() => new Error('bad'), async () => {}, () => new Batch()]) {
     await assert.rejects(consumeBulk(2, (deliveries) => deliveries.map(each)).done, InvalidArgumentError);
   }
+  await assert.rejects(consumeBulk(2, () => Promise.allSettled([Promise.reject(new Error('bad'))])).done, /an array with errors/);
   const { ready, failed } = await counters();
   assert.deepEqual([ready, failed], [2, 0]);
 });

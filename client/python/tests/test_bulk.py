@@ -1,6 +1,7 @@
 """Handlers for many entries."""
 
 import asyncio
+import concurrent.futures
 import dataclasses
 import pickle
 import threading
@@ -38,6 +39,7 @@ class WithoutNodes(unittest.TestCase):
         copy = pickle.loads(pickle.dumps(delivery))
         self.assertEqual((copy, copy.error), (delivery, None))
         self.assertRaises(m.ClosedError, copy.fail, m.Reject())
+        self.assertRaises(m.ClosedError, dataclasses.replace(delivery, fields=()).fail, m.Reject())
         self.assertEqual(list(dataclasses.asdict(copy)), ["id", "fields", "delivery_count", "token", "cancelled"])
 
     def test_the_window_counts_entries_and_the_time_of_calls(self):
@@ -314,6 +316,12 @@ class Bulk(Case):
         self.fill(2)
         with self.assertRaisesRegex(m.InvalidArgumentError, "collection of errors"):
             await self.consume(lambda _: [None, m.Reject()], bulk=2)
+        self.assert_released(2)
+
+    async def test_a_returned_list_of_futures_is_not_acknowledged(self):
+        self.fill(2)
+        with self.assertRaisesRegex(m.InvalidArgumentError, "coroutines or futures"):
+            await self.consume(lambda _: [concurrent.futures.Future()], bulk=2)
         self.assert_released(2)
 
     async def test_each_result_is_stored_once_when_the_leader_is_killed(self):

@@ -376,8 +376,7 @@ class AsyncConsumer:
                         failure.add_hint(cause)
                     self._transport.add_cause(failure, began)
                     pause = max(next(delays), min(failure.retry_delay, REPORT_SECONDS))
-                    reconnects = failure.retryable or self._stop_for_refused_wait(failure)
-                    if not reconnects or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
+                    if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
                         raise failure.error(maybe_applied=False) from None
                     self._report(failure)
                     self._transport.move_on(address, failure)
@@ -387,17 +386,6 @@ class AsyncConsumer:
                 await asyncio.sleep(pause)
         finally:
             self._end_reports()
-
-    def _stop_for_refused_wait(self, failure: Failure) -> bool:
-        """Returns True if another call should settle the other entries, whose leases would expire and use up a delivery."""
-        if self._call is None or failure.reason is not Reason.INVALID_ARGUMENT:
-            return False
-        waits = [settlement for settlement in self._unconfirmed.values() if settlement.action is Action.WAIT]
-        for wait in waits:
-            self._unconfirmed[wait.token] = Settlement(wait.id, Action.RELEASE, wait.token)
-        if waits:
-            self._stop_with(failure.error(maybe_applied=False), [])
-        return bool(waits)
 
     def _report(self, failure: Failure) -> None:
         if self._call is not None:

@@ -1,6 +1,7 @@
 """Stores the batch that a handler has returned, together with the acknowledgements of its entries."""
 
 import asyncio
+import concurrent.futures
 import inspect
 import logging
 
@@ -41,7 +42,13 @@ def problem_of(value: object, is_bulk: bool) -> str | None:
         return "returned a collection of batches; add all operations to one Batch"
     if is_bulk and isinstance(value, list | tuple | set) and any(map(is_error, value)):
         return "returned a collection of errors; pass each to the method `fail` of its delivery"
+    if is_bulk and isinstance(value, list | tuple | set) and any(map(_is_promise, value)):
+        return "returned a collection of coroutines or futures; wait for their results"
     return None
+
+
+def _is_promise(value: object) -> bool:
+    return inspect.isawaitable(value) or isinstance(value, concurrent.futures.Future)
 
 
 def was_stored_before(error: Exception) -> bool:

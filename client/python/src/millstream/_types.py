@@ -119,7 +119,6 @@ class Delivery(_Handled):
         if type(self.fields) is not tuple:
             pairs = to_pairs(self.fields) if self.fields else []
             object.__setattr__(self, "fields", tuple(pairs))
-        object.__setattr__(self, "_outcomes", Outcomes())
 
     def fail(self, error: Exception | type[Exception]) -> None:
         """Gives only this entry the outcome of raising `error`, such as Reject, Retry or Wait, when the handler returns.
@@ -142,7 +141,9 @@ class Delivery(_Handled):
     def of(fields: Fields, *, id: EntryId | str = "1-0", delivery_count: int = 1) -> "Delivery":
         """Makes a delivery for the unit test of a handler, from the fields of an append."""
         pairs = to_pairs(fields)
-        return Delivery(EntryId.parse(str(id)), tuple(pairs), delivery_count, 0)
+        delivery = Delivery(EntryId.parse(str(id)), tuple(pairs), delivery_count, 0)
+        object.__setattr__(delivery, "_outcomes", Outcomes())
+        return delivery
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
