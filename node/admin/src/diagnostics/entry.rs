@@ -224,7 +224,8 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
                 "Entry {id} waits at the request of its consumer, which uses up no delivery. That ends in {left} ({}).",
                 date(*until_ms)
             );
-            let next_step = "Wait: the server delivers it again by itself. To end the wait now, release it (XNACK with SILENT and FORCE).";
+            let next_step = "Wait: the server delivers it again by itself. To end the wait now, release it (XNACK with SILENT and FORCE), \
+                and if its tenant is on hold, resume the group (XGROUP RESUME).";
             Explanation::new(Finding::InBackoff, sentence, next_step)
         }
         PendingStage::Backoff { until_ms } => {

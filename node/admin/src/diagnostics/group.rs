@@ -114,10 +114,11 @@ fn at_limit(facts: &GroupFacts) -> Option<Explanation> {
     let has_room = facts.setting(|policy| policy.max_in_flight).is_none_or(|max| facts.info.in_flight < max);
     match facts.tenant_limit() {
         _ if !facts.offers_nothing || !has_room => None,
-        Some(sentence) => Some(Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT)),
-        None if 0 < facts.tenants_on_hold => {
-            Some(Explanation::new(Finding::RateLimited, "The group has nothing to deliver now.", END_HOLDS))
+        at_limit if facts.tenants_at_limit < facts.tenants_on_hold => {
+            let sentence = "The group waits for the end of holds.";
+            Some(Explanation::new(Finding::RateLimited, sentence, END_HOLDS).and(at_limit))
         }
+        Some(sentence) => Some(Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT)),
         None => None,
     }
 }

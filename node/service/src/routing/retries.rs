@@ -38,6 +38,8 @@ pub(super) struct Routed<'a> {
     pub(super) outcome_unknown: Option<Cow<'static, str>>,
     /// Called when a group read begins to wait.
     pub(super) on_blocked: &'a (dyn Fn() + Sync),
+    /// It only uses up the request id of another command.
+    pub(super) is_replacement: bool,
 }
 
 impl Service {
@@ -252,13 +254,16 @@ impl Service {
 impl<'a> Routed<'a> {
     /// Creates a command that does not wait for entries.
     pub(super) fn new(request: Option<RequestId>, command: &'a Command, users_at: u64) -> Self {
-        Self { execute: Execute::new(request, command, users_at), outcome_unknown: None, on_blocked: &|| {} }
+        let execute = Execute::new(request, command, users_at);
+        Self { execute, outcome_unknown: None, on_blocked: &|| {}, is_replacement: false }
     }
 
     /// Returns the error for the client after the last attempt has failed with `error`. An earlier attempt with an
     /// unknown outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
     fn final_error(&mut self, error: Error) -> Error {
         match &error {
+            // The other command has an outcome, for which the caller must now ask.
+            Error::Refused(Refusal::SequenceReused { .. }) if self.is_replacement => error,
             Error::Refused(refusal) if !leaves_outcome_open(refusal) => error,
             _ => self.outcome_unknown.take().map_or(error, unknown),
         }
@@ -267,7 +272,7 @@ impl<'a> Routed<'a> {
     /// Returns another command with the same request id.
     pub(super) fn with<'b>(&'b self, command: &'b Command) -> Routed<'b> {
         let execute = Execute::new(self.execute.request, command, self.execute.users_at);
-        Routed { outcome_unknown: self.outcome_unknown.clone(), execute, on_blocked: &|| {} }
+        Routed { outcome_unknown: self.outcome_unknown.clone(), execute, on_blocked: &|| {}, is_replacement: true }
     }
 }
 
