@@ -13,11 +13,14 @@ use millstream_node_storage::{DataDir, Wal, WalOptions};
 use millstream_node_watch::Watch;
 use millstream_node_world::World;
 use millstream_streams::{
-    Ack, Append, ChangeUsers, Command, EntryId, Fields, GroupName, NewId, Query, Refusal, Reply, StreamName,
+    Ack, Append, ChangeUsers, Command, CreateGroup, EntryId, Fields, GroupName, GroupPosition, GroupRead,
+    GroupReadFrom, NewId, Query, ReadGroup, Refusal, Reply, StreamName,
 };
 use tempfile::TempDir;
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
-use super::{Error, Result, Service};
+use super::{Blocking, Error, Result, Service};
 
 /// A node without listeners that is a cluster of its own.
 struct SingleNode {
@@ -159,6 +162,59 @@ async fn a_cancelled_caller_does_not_affect_the_others() {
     let (node, service, caller) = start().await;
     assert!(together(&service, &[(&caller, append("s", 1, 1))]).now_or_never().is_none());
     assert_eq!(id(&together(&service, &[(&caller, append("s", 2, 1))]).await[0]), 2);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_read_that_is_cancelled_during_its_commit_returns_its_entry() {
+    let (node, service, caller) = start().await;
+    let group = GroupName::new("g").unwrap();
+    let create = CreateGroup {
+        stream: stream("s"),
+        group: group.clone(),
+        position: GroupPosition::End,
+        create_stream: true,
+        entries_read: None,
+        defaults: None,
+    };
+    service.execute(None, &caller, &create.into()).await.unwrap();
+    let read = Command::from(ReadGroup {
+        group,
+        consumer: "ada".parse().unwrap(),
+        streams: vec![GroupRead { stream: stream("s"), from: GroupReadFrom::New }],
+        count: 1,
+        no_ack: false,
+        bytes_max: 0,
+        total_max: 0,
+        claim_min_idle_ms: None,
+        is_continuation: false,
+    });
+    let ids = |committed: Option<Committed>| match committed.map(|it| it.outcome) {
+        Some(Ok(Reply::Delivered(delivered))) => delivered.streams.into_iter().flat_map(|it| it.ids).collect(),
+        _ => Vec::new(),
+    };
+    // Each round cancels the read a little later.
+    for ms in 1..=40 {
+        let (blocked, cancel) = (Notify::new(), Notify::new());
+        let on_blocked = || blocked.notify_one();
+        let until = Blocking::until(Instant::now() + Duration::from_secs(60), cancel.notified());
+        let reading = service.execute_waiting(None, &caller, &read, Blocking { on_blocked: &on_blocked, ..until });
+        let cancelling = async {
+            for _ in 0..ms {
+                tokio::task::yield_now().await;
+            }
+            cancel.notify_one();
+        };
+        let appending = async {
+            blocked.notified().await;
+            let append = append("s", ms, 1);
+            tokio::join!(biased; service.execute(None, &caller, &append), cancelling).0.unwrap();
+        };
+        let mut delivered = ids(tokio::join!(biased; reading, appending).0.unwrap());
+        let at_once = Blocking::until(Instant::now(), std::future::pending());
+        delivered.extend(ids(service.execute_waiting(None, &caller, &read, at_once).await.unwrap()));
+        assert_eq!(delivered, [EntryId::new(ms, 0)]);
+    }
     node.stop().await;
 }
 
