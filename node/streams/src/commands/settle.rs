@@ -142,10 +142,7 @@ impl Apply for Settle {
                 }
                 (SettleAction::Wait { .. } | SettleAction::Fail(_), _) | (_, None) => {}
                 _ => {
-                    return Err(Refusal::invalid(
-                        "settlements.delay_ms",
-                        "only for a failure that is retried, or a wait",
-                    ));
+                    return Err(Refusal::invalid("settlements.delay_ms", "only for a failure that is retried"));
                 }
             }
             Refusal::check_limit("settlements.delay_ms", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;

@@ -116,8 +116,9 @@ fn a_hold_stops_only_its_tenant_and_outlasts_a_restart_and_a_new_rate() {
 fn a_hold_neither_makes_nor_hides_a_stuck_group() {
     let mut jobs = checked("FAIRBY tenant");
     jobs.add(2, "tenant a");
-    assert_eq!(jobs.read("ada", 1), [1]);
+    assert_eq!(jobs.read("ada", 2), [1, 2]);
     jobs.run("XFAIL s g ada busy WAIT 86400000 HOLDTENANT 1");
+    jobs.run("XNACK s g SILENT IDS 1 2");
     jobs.wait(3_600_000);
     assert_eq!(jobs.report().health, GroupHealth::Behind);
     jobs.add(1, "tenant b");
