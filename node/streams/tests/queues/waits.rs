@@ -115,10 +115,12 @@ fn a_hold_stops_only_its_tenant_and_outlasts_a_restart_and_a_new_rate() {
 #[test]
 fn a_hold_neither_makes_nor_hides_a_stuck_group() {
     let mut jobs = checked("FAIRBY tenant");
+    // Only ids that are times have an age.
+    jobs.added = jobs.now_ms - 2;
     jobs.add(2, "tenant a");
-    assert_eq!(jobs.read("ada", 2), [1, 2]);
-    jobs.run("XFAIL s g ada busy WAIT 86400000 HOLDTENANT 1");
-    jobs.run("XNACK s g SILENT IDS 1 2");
+    let ids = jobs.read("ada", 2);
+    jobs.run(&format!("XFAIL s g ada busy WAIT 86400000 HOLDTENANT {}", ids[0]));
+    jobs.run(&format!("XNACK s g SILENT IDS 1 {}", ids[1]));
     jobs.wait(3_600_000);
     assert_eq!(jobs.report().health, GroupHealth::Behind);
     jobs.add(1, "tenant b");
