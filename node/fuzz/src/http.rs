@@ -18,10 +18,7 @@ pub(crate) fn calls(input: &[u8]) {
             && format != Format::Protobuf
         {
             let again = method.request(Format::Protobuf, encoded, Some("key"));
-            assert!(
-                again.is_ok() || again.is_err_and(|invalid| invalid.field() == "request"),
-                "it is well formed"
-            );
+            assert!(again.is_ok() || again.is_err_and(|invalid| invalid.field() == "request"), "it is well formed");
         }
     }
     if let Ok(json) = method.response(Format::Text, body) {
