@@ -302,7 +302,11 @@ async fn an_unreachable_server_is_reported_after_the_timeout() {
         assert_eq!((code, stdout.as_str()), (3, ""), "{args:?}");
         let last = stderr.lines().last().unwrap_or_default();
         // On a busy machine, the call's own deadline can pass first. Its message has other words.
-        assert!(last.contains("cannot connect to 127.0.0.1:1") && last.contains("onnection refused"), "{stderr}");
+        let after_deadline = "millstream: unavailable: cannot connect to 127.0.0.1:1: Connection refused";
+        assert!(
+            last.starts_with("millstream: cannot connect to 127.0.0.1:1 (") || last.starts_with(after_deadline),
+            "{stderr}"
+        );
     }
     // A node that answers may soon know a leader.
     let cluster = Cluster::default();

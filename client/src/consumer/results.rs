@@ -144,7 +144,9 @@ impl Sender {
         while let Some(shared) = self.next_call() {
             let count = shared.len();
             let waiting = send(shared, &self.group).await;
-            if let Some(client) = self.client.as_ref().filter(|_| 1 < count) {
+            if 1 < count
+                && let Some(client) = &self.client
+            {
                 client.shared.results.gather(&self.group, waiting + count).await;
             }
         }

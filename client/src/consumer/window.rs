@@ -34,7 +34,10 @@ impl Window {
     /// `bulk` is the most entries for one call of a bulk handler. The window grows only if the user has chosen no `prefetch`. `None`:
     /// the numbers are invalid.
     pub(super) fn new(handlers: u32, bulk: Option<u32>, prefetch: Option<u32>) -> Option<Self> {
-        let running = handlers.checked_mul(bulk.unwrap_or(1)).filter(|_| (1..=SIZE_MAX).contains(&handlers))?;
+        if !(1..=SIZE_MAX).contains(&handlers) {
+            return None;
+        }
+        let running = handlers.checked_mul(bulk.unwrap_or(1))?;
         let base = match (prefetch, bulk) {
             (Some(prefetch), _) => running.checked_add(prefetch).filter(|base| *base <= SIZE_MAX)?,
             (None, Some(_)) => (2 * running).min(SIZE_MAX),

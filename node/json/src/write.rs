@@ -36,7 +36,7 @@ impl AsText<'_> {
 }
 
 fn message_type(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    field.kind().as_message().filter(|_| !field.is_map()).cloned()
+    if field.is_map() { None } else { field.kind().as_message().cloned() }
 }
 
 impl Serialize for AsText<'_> {

@@ -275,9 +275,11 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
         explanation.sentences.push(format!("It has had {deliveries}{}.", limit.unwrap_or_default()));
     }
     if let Some((consumer, reason)) = &status.failure {
-        explanation.sentences.push(match consumer.as_ref().filter(|_| status.is_wait) {
-            Some(consumer) => format!("Consumer {consumer:?} asked for the last wait, with the reason {reason:?}."),
-            None => last_failure(consumer.as_ref(), reason),
+        explanation.sentences.push(match consumer {
+            Some(consumer) if status.is_wait => {
+                format!("Consumer {consumer:?} asked for the last wait, with the reason {reason:?}.")
+            }
+            _ => last_failure(consumer.as_ref(), reason),
         });
         explanation.consumer = explanation.consumer.or(consumer.clone());
         explanation.reason = Some(reason.clone());

@@ -15,7 +15,7 @@ pub(super) struct Url {
 impl Url {
     pub(super) fn read(name: &str, query: Option<&str>) -> Result<Self> {
         if name.ends_with('/') {
-            // Webhooks would be accepted into a stream that nobody reads.
+            // The slash would become part of the name, so webhooks would go to the wrong stream.
             return Err(ApiError::invalid("stream", "ends with a slash; remove it, or write %2F if the name has one"));
         }
         let stream = percent_decode_str(name).decode_utf8().map_err(|_| ApiError::invalid("stream", "is not UTF-8"))?;

@@ -529,7 +529,7 @@ impl Model {
                 }
                 SettleAction::Wait { reason, holds_tenant } => {
                     self.corners.reach("policy: a consumer asked for a wait");
-                    if let Some(place) = group.find(*id).unwrap().place.filter(|_| *holds_tenant) {
+                    if *holds_tenant && let Some(place) = group.find(*id).unwrap().place {
                         self.corners.reach("policy: a tenant was put on hold");
                         group.flow.hold(place.value, now_ms + delay_ms.unwrap());
                     }
