@@ -79,6 +79,7 @@ pub use types::capacity::{Capacity, CapacityLimit};
 pub use types::change::Change;
 pub use types::channel::{ByKind, Message, SubscriptionKind};
 pub use types::cluster_limits::{ClusterLimit, ClusterLimits};
+pub use types::compaction::{Compaction, Tombstone};
 pub use types::datum::Datum;
 pub use types::entry::{Entry, Fields, FieldsError};
 pub use types::entry_id::{EntryId, ParseEntryIdError};

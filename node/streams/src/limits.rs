@@ -254,6 +254,40 @@ pub const HISTORY_SEGMENTS_MAX: usize = 4;
 pub const ERASED_ENTRIES_MAX: u64 = 1_000;
 pub const ERASED_BYTES_MAX: u64 = 8 << 20;
 
+/// The entries that each key of a compacted stream can keep. The cleaner may have to count them for each entry that it deletes.
+pub const KEPT_PER_KEY_MAX: u64 = 10_000;
+/// How long a tombstone stays unless a client names a time, in milliseconds: one day.
+pub const TOMBSTONE_MS_DEFAULT: u64 = 86_400_000;
+/// The longest such time: ten years.
+pub const TOMBSTONE_MS_MAX: u64 = 3_650 * 86_400_000;
+/// Tombstones expire at this many moments within their time, so they stay up to an eighth longer.
+pub const TOMBSTONE_EXPIRIES: u64 = 8;
+/// Pause before the cleaner tries again to delete an expired tombstone that a group needs, in milliseconds.
+pub const TOMBSTONE_RETRY_MS: u64 = 10_000;
+/// The pause between two passes of the cleaner in milliseconds, and the entries of the stream that add another millisecond.
+pub const CLEANER_PAUSE_MS: u64 = 1_000;
+pub const CLEANER_ENTRIES_PER_MS: u64 = 10;
+/// How often the first part of that pause is doubled while groups hold the cleaner up.
+pub const CLEANER_DOUBLINGS_MAX: u8 = 5;
+/// The pause ends early when the stream has grown by half, and by at least this many entries or bytes.
+pub const CLEANER_GROWTH_ENTRIES_MIN: u64 = 10_000;
+pub const CLEANER_GROWTH_BYTES_MIN: u64 = 4 << 20;
+/// The work units of one step of the cleaner. Examining a record of the index costs one.
+pub const CLEANER_STEP_WORK: u64 = 50_000;
+/// The pages of the index that have about as many records, if the keys have few entries.
+pub const SEARCHED_PAGES_MAX: usize = 256;
+/// The cost of reading a block for the cleaner in work units, and the bytes that cost another one.
+pub const CLEANED_BLOCK_WORK: u64 = 20;
+pub const CLEANED_BYTES_PER_WORK: u64 = 128;
+/// The cost of deleting an obsolete entry, and of looking its key up, in work units.
+pub const CLEANED_ENTRY_WORK: u64 = 2;
+pub const CLEANER_LOOKUP_WORK: u64 = 100;
+/// The blocks whose obsolete ids the cleaner takes from its list at once.
+pub const CLEANED_BLOCKS_MAX: usize = 128;
+/// The cleaner sweeps the index itself when its buffer has updates for 1/N of the stream's entries, and at least this many.
+pub const OVERDUE_BUFFER_SHARE: u64 = 8;
+pub const OVERDUE_BUFFER_MIN: u64 = 50_000;
+
 /// How far a request's sequence can be ahead of the session's floor: limits the outcomes recorded per session.
 pub const SESSION_WINDOW: u64 = 4096;
 /// Open sessions. Opening another one closes the least recently active.

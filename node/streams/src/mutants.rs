@@ -164,6 +164,8 @@ table! {
     // Key fields.
     KeyConditionAcceptsOlderId: "The condition of an append also holds for an earlier id of its key than the last one.";
     DeletedEntryStaysIndexed: "The key index keeps the id of a deleted entry.";
+    CleanerDeletesLastEntry: "Compaction keeps one entry too few, and so deletes the last entry of a key.";
+    CleanerIgnoresGroups: "Compaction deletes an entry that a group has not finished.";
 
     // Values, expiry, blocking pops and scripts.
     ScriptsAheadChooseEarly: "Scripts that ran ahead are committed although SPOP has chosen by the digest of an earlier state.";

@@ -57,6 +57,12 @@ pub enum Timer {
     /// A new quota has not counted all keys yet.
     #[n(7)]
     Quotas,
+    /// The cleaner of a compacted stream must begin or continue a pass.
+    #[n(8)]
+    Cleaning(#[n(0)] StreamName),
+    /// Tombstones of a compacted stream expire.
+    #[n(9)]
+    Tombstones(#[n(0)] StreamName),
 }
 
 impl Timer {

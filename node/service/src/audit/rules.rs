@@ -106,6 +106,10 @@ impl Action {
             Command::DeleteEntries(it) => trim("xdel", &it.stream),
             Command::EraseKey(it) => trim("xerase", &it.stream),
             Command::SetKeyField(it) => on_key("xkeyfield", &it.stream, &it.field),
+            Command::SetCompaction(it) => {
+                let detail = it.compaction.as_ref().map_or_else(|| "off".to_owned(), |it| format!("keep {}", it.keep));
+                Self::administrative("xcompact", detail).on_key(it.stream.clone())
+            }
             // With ACKED, it deletes only what all groups have finished.
             Command::AckAndDelete(it) if it.references == References::Acked => return None,
             Command::AckAndDelete(it) => trim("xackdel", &it.stream),

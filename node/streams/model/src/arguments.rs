@@ -74,6 +74,15 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
         Command::SetKeyField(SetKeyField { field, .. }) => {
             require(field.len() <= NAME_BYTES_MAX, too_large(NAME_BYTES_MAX as u64));
         }
+        Command::SetCompaction(SetCompaction { compaction: Some(Compaction { keep, tombstone }), .. }) => {
+            require(0 < *keep, invalid());
+            require(*keep <= KEPT_PER_KEY_MAX, too_large(KEPT_PER_KEY_MAX));
+            if let Some(Tombstone { field, value, lifetime_ms }) = tombstone {
+                require(*keep == 1 && !field.is_empty() && 0 < *lifetime_ms, invalid());
+                require(field.len().max(value.len()) <= NAME_BYTES_MAX, too_large(NAME_BYTES_MAX as u64));
+                require(*lifetime_ms <= TOMBSTONE_MS_MAX, too_large(TOMBSTONE_MS_MAX));
+            }
+        }
         Command::EnforceRetention(EnforceRetention { streams }) => {
             require(!streams.is_empty(), invalid());
             require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));

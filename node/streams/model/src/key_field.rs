@@ -18,6 +18,10 @@ impl Model {
         let stream = self.streams.entry(name.clone()).or_default();
         let field = if field.is_empty() { None } else { Some(field.clone()) };
         if !exists || stream.key_field != field {
+            if field.is_some() && stream.cleaner.is_some() {
+                return Err(invalid().into());
+            }
+            stream.cleaner = None;
             stream.is_indexing = field.is_some() && !stream.entries.is_empty();
             stream.key_field = field;
             stream.last_change_index = index;

@@ -28,6 +28,7 @@ mod batch;
 mod budget;
 mod capacity;
 mod cluster;
+mod compaction;
 mod expiry;
 mod flow;
 mod flow_state;

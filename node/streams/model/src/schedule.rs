@@ -136,6 +136,8 @@ impl Model {
                 Timer::Retries { stream, group } => self.fire_retries(index, stream, group, &mut fired),
                 Timer::DeadLetters { stream, group } => self.fire_dead_letters(index, stream, group, &mut fired),
                 Timer::KeyIndex(stream) => self.fire_key_index(stream),
+                Timer::Cleaning(stream) => self.fire_cleaning(index, stream),
+                Timer::Tombstones(stream) => self.fire_tombstones(index, stream),
                 Timer::Schedule(stream) => {
                     self.fire_schedule(index, stream, &mut fired);
                     self.fire_recurring(index, stream, cron_ticks.as_deref().unwrap_or_default(), &mut fired);

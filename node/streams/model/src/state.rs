@@ -89,6 +89,17 @@ pub struct Stream {
     pub key_field: Option<Blob>,
     /// The stream had entries when it got its key field, and the timer of the index has not fired since.
     pub is_indexing: bool,
+    /// Set if the stream is compacted.
+    pub cleaner: Option<Cleaner>,
+}
+
+#[derive(Debug, Clone)]
+pub struct Cleaner {
+    pub settings: Compaction,
+    /// How far the passes have left no obsolete entry.
+    pub cleaned_id: EntryId,
+    /// Each value that this id has had, with the time at which the tombstones up to it expire.
+    pub expiries: Vec<(EntryId, u64)>,
 }
 
 /// The idempotency keys of a stream.

@@ -66,6 +66,7 @@ impl Model {
             Command::RecordIdempotency(command) => self.record_idempotency(index, command)?.into(),
             Command::SetCapacity(command) => self.set_capacity(index, command)?.into(),
             Command::SetKeyField(command) => self.set_key_field(index, command)?.into(),
+            Command::SetCompaction(command) => self.set_compaction(index, command)?.into(),
             Command::EraseKey(command) => self.erase_key(index, command)?.into(),
             Command::FinalizeDeletions(_) => DeletionsFinalized {}.into(),
             Command::DeleteAll(command) => self.delete_all(command)?.into(),

@@ -231,6 +231,13 @@ impl ApplyDefaults {
         new.retention = new.retention.map(|new| new.replacing(retention)).filter(|new| *new != retention);
         new.capacity.take_if(|new| *new == capacity);
         new.offload.take_if(|new| *new == offload);
+        if stream.entries.cleaner().is_some()
+            && let Some(new) = new.retention.take_if(|new| new.has_limit())
+        {
+            let problem = "the stream is compacted, and a retention would delete the last entries of keys";
+            let beyond = stream.estimate_beyond(&new, context.unix_ms());
+            note(Setting::Retention(beyond), retention.has_limit(), Some(&Refusal::invalid("retention", problem)));
+        }
         let conflict = new.capacity.unwrap_or(capacity).check(&new.retention.unwrap_or(retention)).err();
         if let Some(new) = &new.retention {
             note(
@@ -243,7 +250,11 @@ impl ApplyDefaults {
             note(Setting::Capacity, capacity != Capacity::default(), conflict.as_ref());
         }
         if new.offload.is_some() {
-            note(Setting::Offload, offload != LocalLimits::default(), None);
+            let refusal = stream.check_offloadable().err();
+            note(Setting::Offload, offload != LocalLimits::default(), refusal.as_ref());
+            if refusal.is_some() {
+                new.offload = None;
+            }
         }
         let key_field = stream.entries.key_field();
         new.key_field.take_if(|new| key_field.map_or(new.is_empty(), |own| own == new));

@@ -14,6 +14,7 @@ use crate::stream::config::StreamConfig;
 use crate::stream::group::note::Replay;
 use crate::stream::group::policy::Policy;
 use crate::types::change::Change;
+use crate::types::compaction::Compaction;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::{GroupName, Key};
@@ -80,6 +81,9 @@ pub(crate) struct StreamMerge {
     /// One for each group of the temporary stream.
     #[n(5)]
     pub(crate) groups: Vec<GroupMerge>,
+    /// That of a deleted stream. It applies unless the live stream has its own.
+    #[n(6)]
+    pub(crate) compaction: Option<Compaction>,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -238,6 +242,12 @@ impl StreamMerge {
         if rules.tracks_wait_for_group && (restored.waits_for_group || current.waits_for_group) {
             let has_lost_group = restored.has_lost_group || current.has_lost_group;
             merged.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, has_lost_group));
+        }
+        if let Some(compaction) = live.entries.compaction().or(self.compaction.as_ref()) {
+            if self.limits.is_some() {
+                return Err(changed("the compaction"));
+            }
+            merged.entries.set_compaction(Some(compaction));
         }
         merged.add_keys_and_schedule(&live);
         let (own, other) = (*merged.entries.counters(), live.entries.counters());

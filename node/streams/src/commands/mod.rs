@@ -42,6 +42,7 @@ mod register_node;
 mod schedule;
 mod scripts;
 mod set_capacity;
+mod set_compaction;
 mod set_expectations;
 mod set_group_position;
 mod set_hold;

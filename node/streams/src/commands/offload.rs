@@ -133,6 +133,9 @@ impl Apply for Offload {
         };
         let KeyInfo { key, incarnation, last_change_index, .. } = object?.info.clone();
         let mut stream = keyspace.find_stream_mut(&key)?;
+        if matches!(self, Offload::Configure(_, limits) if *limits != LocalLimits::default()) {
+            stream.check_offloadable()?;
+        }
         self.apply_to(&mut stream, context.now_ms).ok_or(Refusal::Outdated)?;
         if let Offload::LookAhead(_, name) = self {
             stream.prepare_acked_retention(name);

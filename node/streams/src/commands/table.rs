@@ -439,6 +439,14 @@ macro_rules! command_table {
                     .docs("stream", "0.8.0", "Millstream only: creates a group with a lease, retries and dead letters.",
                         "key group [policy-option ...] [DELETEFINISHED]"),
             ]
+            /// Makes a stream keep only the last entries of each key, or all again. It must be able to make room on a nearly full disk.
+            62 "set_compaction" set_compaction::SetCompaction => CompactionSet,
+                scope: Keys("xcompact"), growth: Bounded, while_held: AppliedUnlessSwitching, audit: Audited [
+                spec("xcompact", -3, "write @stream", Parse(key_field::compact, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/SetCompaction"])
+                    .docs("stream", "0.8.0", "Millstream only: keeps only the last entries of each value of the key field.",
+                        "key setting(KEEP count:integer|OFF) [TOMBSTONE tombstone(field value)] [LIFETIME milliseconds:integer]"),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -561,8 +569,8 @@ macro_rules! command_table {
             /// The key field of a stream, and the state of its index. Answered with [`Answer::KeyField`].
             15 "get_key_field" KeyField(#[n(0)] StreamName), permission: "xinfo|keyfield" [
                 spec("xinfo|keyfield", 3, "readonly @stream", Parse(key_field::info, key_field::info_reply))
-                    .keys(SECOND, READ).rpcs(&["StreamService/GetKeyField"])
-                    .docs("stream", "0.7.0", "Millstream only: returns the key field of a stream, and how far it is indexed.",
+                    .keys(SECOND, READ).rpcs(&["StreamService/GetKeyField", "StreamService/GetCompaction"])
+                    .docs("stream", "0.7.0", "Millstream only: returns the key field of a stream, its index and its compaction.",
                         "key"),
             ]
             /// At most `count` named schedules from the name `start` on. Answered with [`Answer::Schedules`].

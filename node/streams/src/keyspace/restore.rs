@@ -13,7 +13,7 @@ use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::quotas::Quotas;
 use crate::stream::Stream;
 use crate::stream::entries::KeyIndex;
-use crate::stream::entries::key_index::{JournalKey, PageKey};
+use crate::stream::entries::key_index::{JournalKey, ObsoleteKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::entries::{BlockIndexKey, IndexRow};
 use crate::stream::finished_ranges::FinishedKey;
@@ -191,6 +191,10 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_key_journal(&mut self, key: JournalKey, row: &[u8]) -> Result<(), RowError> {
         self.add_to_key_index(key.index, |index| index.restore_journal(&key, row))
+    }
+
+    pub(crate) fn add_obsolete_ids(&mut self, key: ObsoleteKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_key_index(key.index, |index| index.restore_obsolete(&key, row))
     }
 
     pub(crate) fn add_finished(

@@ -38,5 +38,5 @@ pub use report::{
 };
 pub use sample::{SAMPLE_VERSION, SamplePlan};
 pub use schedules::{ScheduleInfo, ScheduledPage, SchedulesPage, SkippingSchedule};
-pub use settings::{CapacityInfo, DefaultsPage, KeyFieldInfo};
+pub use settings::{CapacityInfo, CompactionInfo, DefaultsPage, KeyFieldInfo};
 pub use streams::{StreamInfo, StreamSummary};

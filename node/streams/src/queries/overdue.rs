@@ -59,6 +59,7 @@ impl State {
                     || self.keyspace.stream(key).is_some_and(|stream| stream.trim_deadline_ms().is_some())
             }
             Timer::Values | Timer::Schedule(_) | Timer::Retries { .. } | Timer::DeadLetters { .. } => true,
+            Timer::Cleaning(_) | Timer::Tombstones(_) => true,
             Timer::Sessions | Timer::KeyIndex(_) | Timer::Quotas => false,
         });
         // These have no timer: the first read makes dead letters of all entries that are late.

@@ -1,4 +1,4 @@
-//! The capacity and the key field of a stream, and the defaults.
+//! The capacity and the key field of a stream with its compaction, and the defaults.
 
 use std::convert::Infallible;
 
@@ -12,7 +12,9 @@ use crate::stream::Stream;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
 use crate::types::capacity::{Capacity, CapacityLimit};
-use crate::types::names::StreamName;
+use crate::types::compaction::Compaction;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// The approximate size of the numbers in [`Defaults`].
@@ -69,6 +71,24 @@ pub struct KeyFieldInfo {
     /// The size of the index on the disk of each node.
     #[n(3)]
     pub index_bytes: u64,
+    /// `None` unless the stream is compacted.
+    #[n(4)]
+    pub compaction: Option<Box<CompactionInfo>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct CompactionInfo {
+    #[n(0)]
+    pub settings: Compaction,
+    /// No key has more entries up to this id than it keeps.
+    #[n(1)]
+    pub cleaned_id: EntryId,
+    /// The entries that the cleaner has deleted since compaction was turned on.
+    #[n(2)]
+    pub deleted: u64,
+    /// The group that must finish entries before the cleaner can get further.
+    #[n(3)]
+    pub waits_for: Option<GroupName>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -101,13 +121,20 @@ impl State {
 
     /// Refuses with `StreamNotFound`.
     pub fn key_field_info(&self, stream: &StreamName) -> Result<KeyFieldInfo, Refusal> {
-        let entries = &self.keyspace.find_stream(stream)?.entries;
+        let stream @ Stream { entries, .. } = self.keyspace.find_stream(stream)?;
+        let compaction = entries.cleaner().map(|cleaner| CompactionInfo {
+            settings: cleaner.settings.clone(),
+            cleaned_id: cleaner.cleaned_id,
+            deleted: cleaner.deleted,
+            waits_for: stream.group_holding_cleaner().cloned(),
+        });
         let (index, length) = (entries.key_index(), entries.counters().length);
         Ok(KeyFieldInfo {
             field: entries.key_field().cloned(),
             indexed: index.and_then(|index| index.indexing).map(|indexing| indexing.entries.min(length)),
             length,
             index_bytes: index.map_or(0, |index| index.stored_bytes()),
+            compaction: compaction.map(Box::new),
         })
     }
 

@@ -40,6 +40,11 @@ pub fn check<E>(
             }
             permission_of(command)
         }
+        // A user such as `+@stream -xkeyfield` must not be able to delete entries by their keys.
+        Command::SetCompaction(set) => {
+            check_one(const { named("xkeyfield") }, &[&set.stream])?;
+            permission_of(command)
+        }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
         Command::PauseSchedule(pause) if !pause.paused => Some(const { named("xschedule|resume") }),
         Command::SetDefaults(set) if set.defaults.is_none() => Some(const { named("xdefaults|del") }),

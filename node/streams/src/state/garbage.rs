@@ -11,7 +11,7 @@ use crate::encoding::block::BodyKey;
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
-use crate::stream::entries::key_index::{JournalKey, PageKey};
+use crate::stream::entries::key_index::{JournalKey, ObsoleteKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::finished_ranges::FinishedKey;
 use crate::stream::group::limits::PolicyKey;
@@ -26,7 +26,7 @@ use crate::stream::schedule::{NamedKey, ScheduledKey};
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream, a group or a key index.
-const OWNED_KINDS: [u8; 18] = [
+const OWNED_KINDS: [u8; 19] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -45,6 +45,7 @@ const OWNED_KINDS: [u8; 18] = [
     PageKey::NUMBER,
     JournalKey::NUMBER,
     NamedKey::NUMBER,
+    ObsoleteKey::NUMBER,
 ];
 
 row_kind! {

@@ -22,7 +22,7 @@ use crate::keyspace::defaults::DefaultsKey;
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::quotas::QuotaKey;
 use crate::stream::entries::BlockIndexKey;
-use crate::stream::entries::key_index::{JournalKey, PageKey};
+use crate::stream::entries::key_index::{JournalKey, ObsoleteKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::finished_ranges::FinishedKey;
 use crate::stream::group::limits::PolicyKey;
@@ -129,6 +129,7 @@ kinds! {
         builder.keyspace.quotas.insert(key.prefix, QuotaKey::decode_value(&row)?);
         Ok(())
     };
+    ObsoleteKey => |builder, key, row| builder.keyspace.add_obsolete_ids(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

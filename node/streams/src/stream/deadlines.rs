@@ -1,4 +1,4 @@
-//! Keeps the timers of a stream's groups, schedule and key index up to date.
+//! Keeps the timers of a stream's groups, schedule, key index and cleaner up to date.
 
 use super::{Stream, StreamTimers};
 use crate::limits::{DELIVERY_INTERVAL_MS, TEMPORARY_PREFIX};
@@ -28,6 +28,7 @@ impl Stream {
                 deadline_ms.map(|deadline_ms| updated_tick(*current, deadline_ms, now_ms, DELIVERY_INTERVAL_MS));
             timers.set(timer, current, tick_ms);
         };
+        let cleaning_ms = self.cleaning_deadline_ms();
         let own = self.timers.get_or_insert_default();
         let due_ms = self.schedule.as_ref().and_then(|schedule| match schedule.first_ahead(offset.to_unix(now_ms)) {
             Some(_) => Some(0),
@@ -37,6 +38,9 @@ impl Stream {
         let due_ms = due_ms.filter(|_| !stream.as_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()));
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
         set(&|| Timer::KeyIndex(stream.clone()), &mut own.key_index_ms, self.entries.needs_index_step().then_some(0));
+        set(&|| Timer::Cleaning(stream.clone()), &mut own.cleaning_ms, cleaning_ms);
+        let tombstones_ms = self.entries.cleaner().and_then(|cleaner| cleaner.tombstones_deadline_ms());
+        set(&|| Timer::Tombstones(stream.clone()), &mut own.tombstones_ms, tombstones_ms);
         while let Some(name) = own.changed.pop_first() {
             let group = self.groups.get(&name);
             let mut ticks = own.groups.get(&name).cloned().unwrap_or_default();
@@ -65,6 +69,8 @@ impl Stream {
             Timer::DeadLetters { group, .. } => own.groups.get_mut(group).map(|ticks| &mut ticks.dead_letters_ms),
             Timer::Schedule(_) => Some(&mut own.schedule_ms),
             Timer::KeyIndex(_) => Some(&mut own.key_index_ms),
+            Timer::Cleaning(_) => Some(&mut own.cleaning_ms),
+            Timer::Tombstones(_) => Some(&mut own.tombstones_ms),
             Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Quotas | Timer::Retries { .. } => None,
         };
         if let Some(current) = current {
@@ -81,9 +87,11 @@ impl Stream {
     /// Removes the timers of a stream that was deleted or renamed.
     pub(crate) fn remove_timers(&mut self, stream: &StreamName, timers: &mut Timers) {
         let Some(own) = self.timers.take() else { return };
-        let StreamTimers { groups, mut schedule_ms, mut key_index_ms, .. } = *own;
+        let StreamTimers { groups, mut schedule_ms, mut key_index_ms, mut cleaning_ms, mut tombstones_ms, .. } = *own;
         timers.set(|| Timer::Schedule(stream.clone()), &mut schedule_ms, None);
         timers.set(|| Timer::KeyIndex(stream.clone()), &mut key_index_ms, None);
+        timers.set(|| Timer::Cleaning(stream.clone()), &mut cleaning_ms, None);
+        timers.set(|| Timer::Tombstones(stream.clone()), &mut tombstones_ms, None);
         for (name, ticks) in &groups {
             let mut ticks = ticks.clone();
             timers.set(|| retries(stream, name), &mut ticks.retries_ms, None);

@@ -2,6 +2,7 @@
 
 pub(crate) mod append;
 mod capacity;
+mod compaction;
 pub(crate) mod config;
 pub(crate) mod counters;
 pub(crate) mod dead_letter;
@@ -112,6 +113,8 @@ struct GroupsUsage {
 struct StreamTimers {
     schedule_ms: Option<u64>,
     key_index_ms: Option<u64>,
+    cleaning_ms: Option<u64>,
+    tombstones_ms: Option<u64>,
     groups: CowMap<GroupName, GroupTimers>,
     /// Groups with a policy that the current log entry may have changed.
     changed: CowSet<GroupName>,
@@ -195,8 +198,12 @@ impl Stream {
         self.extensions = (extensions != Extensions::default()).then(|| Box::new(extensions));
     }
 
-    /// Refuses a new key field if the index could not read all entries.
+    /// Refuses a new key field if the index could not read all entries, or if the cleaner would delete by it.
     pub(crate) fn check_indexable(&self) -> Result<(), Refusal> {
+        if self.entries.cleaner().is_some() {
+            let problem = "the stream is compacted by its present key field; turn compaction off first";
+            return Err(Refusal::invalid("key_field", problem));
+        }
         if self.entries.segments().is_none_or(|segments| segments.len() == 0) {
             return Ok(());
         }

@@ -10,6 +10,7 @@ impl Stream {
     pub(crate) fn usage_of_indexes(&self) -> Usage {
         let of_key_index = |field: &[u8]| field.len() as u64 + INDEXED_ENTRY_BYTES * self.entries.counters().length;
         let key_index = self.entries.key_field().map_or(0, |field| of_key_index(field));
+        let key_index = key_index + self.entries.compaction().map_or(0, |settings| settings.byte_len() as u64);
         let segments = SEGMENT_RECORD_BYTES * self.entries.segments().map_or(0, |segments| segments.len());
         Usage::in_memory(self.producers().memory_bytes()) + Usage::stored(key_index + segments)
     }

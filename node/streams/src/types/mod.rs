@@ -7,6 +7,7 @@ pub(crate) mod capacity;
 pub(crate) mod change;
 pub(crate) mod channel;
 pub(crate) mod cluster_limits;
+pub(crate) mod compaction;
 pub(crate) mod cow_map;
 pub(crate) mod datum;
 pub(crate) mod entry;

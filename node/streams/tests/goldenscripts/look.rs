@@ -80,6 +80,8 @@ pub(crate) fn look(
                 Timer::DeadLetters { stream, group } => format!("dead letters of {stream}/{group}"),
                 Timer::Schedule(stream) => format!("schedule of {stream}"),
                 Timer::KeyIndex(stream) => format!("key index of {stream}"),
+                Timer::Cleaning(stream) => format!("cleaning of {stream}"),
+                Timer::Tombstones(stream) => format!("tombstones of {stream}"),
             };
             let timers: Vec<_> = state.timers().map(|(at_ms, timer)| format!("{} at {at_ms}", name(timer))).collect();
             writeln!(out, "timers [{}]", timers.join(", "))?;

@@ -87,6 +87,7 @@ fn reply(reply: &Reply) -> String {
         | Reply::QuotaSet(_)
         | Reply::UpgradeFinished(_)
         | Reply::KeyFieldSet(_)
+        | Reply::CompactionSet(_)
         | Reply::KeyErased(_)
         | Reply::QueueDeclared(_)
         | Reply::RecurringSet(_)

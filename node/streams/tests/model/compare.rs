@@ -87,7 +87,9 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
             }
         }
     }
-    for (at_ms, timer) in core.timers().filter(|(_, timer)| !matches!(timer, Timer::Key(_))) {
+    cleaner_timers(model, core)?;
+    let is_other = |timer: &Timer| matches!(timer, Timer::Key(_) | Timer::Cleaning(_) | Timer::Tombstones(_));
+    for (at_ms, timer) in core.timers().filter(|(_, timer)| !is_other(timer)) {
         let deadline_ms = expected.remove(timer).ok_or_else(|| format!("{timer:?} at {at_ms} has nothing to do"))?;
         let causes = [
             "timers: the stream has used its last id",
@@ -101,6 +103,27 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
         }
     }
     same("missing timers", &BTreeMap::new(), &expected)
+}
+
+/// A pass is due within its longest pause exactly while a compacted stream has unexamined entries, and each tombstone has a timer.
+fn cleaner_timers(model: &Model, core: &State) -> Result<(), String> {
+    let deadline_ms = |wanted: Timer| core.timers().find(|(_, timer)| **timer == wanted).map(|(at_ms, _)| at_ms);
+    for (name, stream) in &model.streams {
+        let cleaned_id = stream.cleaner.as_ref().filter(|_| !stream.is_indexing).map(|cleaner| cleaner.cleaned_id);
+        let has_unexamined = cleaned_id.zip(stream.entries.last()).is_some_and(|(id, last)| id < last.id);
+        let pass_ms = deadline_ms(Timer::Cleaning(name.clone()));
+        let pause_ms = (limits::CLEANER_PAUSE_MS << limits::CLEANER_DOUBLINGS_MAX) + limits::CLEANER_PAUSE_MS;
+        if pass_ms.is_some() != has_unexamined || Some(model.clock_ms + pause_ms) < pass_ms {
+            return Err(format!("the next pass over {name} is at {pass_ms:?}; it is clean up to {cleaned_id:?}"));
+        }
+        if let Some((id, due_ms)) = stream.expiring_tombstones().first() {
+            let latest_ms = model.clock_ms.max(*due_ms) + limits::TOMBSTONE_RETRY_MS + limits::DELIVERY_INTERVAL_MS;
+            if deadline_ms(Timer::Tombstones(name.clone())).is_none_or(|at_ms| latest_ms < at_ms) {
+                return Err(format!("the tombstone {id} of {name} has no timer for {due_ms}"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// A query must have the same answer outside the log. `bytes_max` is that of its proposal.

@@ -84,6 +84,8 @@ enum Kind {
     SetCapacity,
     SetKeyField,
     FireKeyIndex,
+    SetCompaction,
+    FireCleaner,
     ConditionalAppend,
     History,
     EraseKey,
@@ -118,6 +120,8 @@ const KINDS: &[(u64, Kind)] = &[
 const KEY_KINDS: &[(u64, Kind)] = &[
     (3, Kind::SetKeyField),
     (5, Kind::FireKeyIndex),
+    (4, Kind::SetCompaction),
+    (10, Kind::FireCleaner),
     (12, Kind::ConditionalAppend),
     (8, Kind::History),
     (2, Kind::EraseKey),
@@ -422,6 +426,18 @@ impl Generator {
                 SetKeyField { stream: name, field: field.as_str().into(), create_stream: self.random.once_in(2) }.into()
             }
             Kind::FireKeyIndex => FireTimers::new(vec![Timer::KeyIndex(name)]).into(),
+            Kind::SetCompaction => {
+                let keep = self.random.weighted(&[(20, 1), (5, 2), (2, 5), (1, 0), (1, KEPT_PER_KEY_MAX + 1)]);
+                let tombstone = self.random.seldom(2, |random| Tombstone {
+                    field: random.weighted(&[(20, "m"), (2, "n"), (1, "")]).into(),
+                    value: random.pick(&["1", "2"]).into(),
+                    lifetime_ms: random.weighted(&[(10, 1), (10, 100), (3, 5_000), (1, 0)]),
+                });
+                let compaction = if self.random.once_in(6) { None } else { Some(Compaction { keep, tombstone }) };
+                SetCompaction { stream: name, compaction }.into()
+            }
+            Kind::FireCleaner if self.random.once_in(2) => FireTimers::new(vec![Timer::Cleaning(name)]).into(),
+            Kind::FireCleaner => FireTimers::new(vec![Timer::Tombstones(name)]).into(),
             Kind::ConditionalAppend => {
                 let append = self.append(name.clone(), stream);
                 let history = stream.and_then(|stream| stream.history(&name, stream.key_of(&append.fields)?).ok());
@@ -864,9 +880,11 @@ impl Generator {
             let operation = match self.kind() {
                 // These are not allowed in a batch.
                 kind @ (Kind::Batch | Kind::EnforceRetention) if self.random.once_in(20) => self.simple(kind, model),
-                Kind::Batch | Kind::EnforceRetention | Kind::FireDeliveries | Kind::FireKeyIndex => {
-                    self.simple(Kind::Append, model)
-                }
+                Kind::Batch
+                | Kind::EnforceRetention
+                | Kind::FireDeliveries
+                | Kind::FireKeyIndex
+                | Kind::FireCleaner => self.simple(Kind::Append, model),
                 kind => self.simple(kind, model),
             };
             operations.push(operation);

@@ -137,8 +137,11 @@ fn segments_change_no_reply() {
                 }
                 continue;
             };
-            // A stream with segments cannot get a key field.
-            let is_refused = |it: &Command| matches!(it, Command::SetKeyField(_)) && !other.objects.is_empty();
+            // A stream with segments cannot get a key field, and a compacted one cannot be offloaded.
+            let is_refused = |it: &Command| {
+                matches!(it, Command::SetKeyField(_)) && !other.objects.is_empty()
+                    || matches!(it, Command::SetCompaction(_))
+            };
             if proposal.command.operations().any(is_refused) {
                 continue;
             }

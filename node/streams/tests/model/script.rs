@@ -319,6 +319,8 @@ fn tell(text: &mut String, command: &Command) {
                 Timer::DeadLetters { stream, group } => line.key("dead_letters", format!("{stream}/{group}")),
                 Timer::Schedule(stream) => line.key("schedule", stream),
                 Timer::KeyIndex(stream) => line.key("key_index", stream),
+                Timer::Cleaning(stream) => line.key("cleaning", stream),
+                Timer::Tombstones(stream) => line.key("tombstones", stream),
             })
         }
         Command::SetPolicy(SetPolicy { stream, group, policy, update }) => {
@@ -392,6 +394,7 @@ fn tell(text: &mut String, command: &Command) {
         }
         // The language lacks key fields, queues and named schedules.
         Command::SetKeyField(_)
+        | Command::SetCompaction(_)
         | Command::DeclareQueue(_)
         | Command::SetRecurring(_)
         | Command::PauseSchedule(_)

@@ -428,7 +428,7 @@ impl Command {
             }
             Command::RecordIdempotency(record) => record.producer.is_of_webhooks(),
             Command::SetRecurring(set) => set.declarer.is_some(),
-            Command::CreateCluster(_) | Command::DeclareQueue(_) => true,
+            Command::CreateCluster(_) | Command::DeclareQueue(_) | Command::SetCompaction(_) => true,
             Command::SetPolicy(set) => set.needs_newest_level(),
             Command::Settle(settle) => settle.needs_newest_level(),
             Command::ConfigureStream(configure) => configure.retention.is_some_and(is_sparing),

@@ -10,7 +10,7 @@ use crate::commands::{
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::encoding::outline::FieldNames;
 use crate::limits::{
-    AUTOCLAIM_SCAN_FACTOR, ERASED_ENTRIES_MAX, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX,
+    AUTOCLAIM_SCAN_FACTOR, CLEANER_STEP_WORK, ERASED_ENTRIES_MAX, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX,
     SCAN_BYTES_PER_WORK, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
 };
 use crate::queries::ReadQuery;
@@ -40,6 +40,8 @@ pub struct ReadAhead {
     retained: Vec<(Stream, u64, Option<u64>)>,
     /// Erasures with clones of their entries. Only the index tells which blocks they need.
     erased: Vec<(EraseKey, Entries)>,
+    /// Clones of the entries whose cleaner is due. Only its list tells which blocks it needs.
+    cleaned: Vec<Entries>,
     /// See [`Trimming::trims_scattered`].
     trims_scattered: bool,
 }
@@ -89,6 +91,11 @@ impl ReadAhead {
         for (erase, entries) in &self.erased {
             let (ids, _) = erase.next_ids(entries, ERASED_ENTRIES_MAX, blocks)?;
             for (key, count) in ids.into_iter().filter_map(|id| entries.spans_from(id).next()?.stored) {
+                blocks.get(key, count)?;
+            }
+        }
+        for entries in &self.cleaned {
+            for (key, count) in entries.clone().blocks_for_cleaning() {
                 blocks.get(key, count)?;
             }
         }
@@ -227,7 +234,7 @@ impl State {
         ahead
     }
 
-    /// Adds the entries that a retention deletes or that become dead letters, and what a key index reads.
+    /// Adds the entries that a retention deletes or that become dead letters, and what a key index or its cleaner reads.
     fn add_timer(&self, ahead: &mut ReadAhead, timer: &Timer, now_ms: u64, work_left: &mut usize) {
         match timer {
             Timer::Key(key) => {
@@ -240,6 +247,15 @@ impl State {
             Timer::KeyIndex(stream) => {
                 let Some(stream) = self.keyspace.stream(stream) else { return };
                 ahead.add(stream.entries.blocks_for_index_step().into_iter(), Need::Scan);
+            }
+            Timer::Cleaning(stream) if 0 < *work_left => {
+                let Some(stream) = self.keyspace.stream(stream) else { return };
+                *work_left = work_left.saturating_sub(stream.entries.counters().length.min(CLEANER_STEP_WORK) as usize);
+                ahead.cleaned.push(stream.entries.clone());
+            }
+            Timer::Tombstones(stream) => {
+                let Some(stream) = self.keyspace.stream(stream) else { return };
+                ahead.add(stream.entries.blocks_for_tombstones(now_ms).into_iter(), Need::Scan);
             }
             Timer::DeadLetters { stream, group } => {
                 let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { return };

@@ -10,7 +10,9 @@ use super::enforce_retention::RetentionEnforced;
 use crate::encoding::digest::Summary;
 use crate::limits::{DELIVERY_INTERVAL_MS, EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
 use crate::state::State;
+use crate::stream::Stream;
 use crate::timers::Timer;
+use crate::types::events::EventFlag;
 use crate::types::names::{Key, StreamName};
 use crate::types::recurrence::CronTicks;
 use crate::types::refusal::Refusal;
@@ -102,7 +104,9 @@ impl Apply for FireTimers {
                         context,
                     )?;
                 }
-                Timer::KeyIndex(stream) => fire_key_index(timer, stream, context)?,
+                Timer::KeyIndex(stream) | Timer::Cleaning(stream) | Timer::Tombstones(stream) => {
+                    fire_key_index(timer, stream, context)?;
+                }
                 Timer::Quotas => context.state.keyspace.continue_counting(),
                 Timer::Values => fired.keys += context.expire_values(EXPIRIES_MAX.saturating_sub(fired.keys)),
                 Timer::Sessions => {
@@ -126,20 +130,34 @@ fn fire_key(key: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Re
     Ok(())
 }
 
-/// Takes one step of a key index. If the command has no work left, the timer stays due.
+/// Takes one step of a key index, or of its cleaner. If the command has no work left, the timer stays due.
 fn fire_key_index(timer: &Timer, name: &StreamName, context: &mut Context<'_>) -> Result<(), Stop> {
+    let Context { index, now_ms, blocks, .. } = *context;
     let State { keyspace, timers, .. } = &mut *context.state;
-    let due = keyspace.get(name).filter(|object| object.stream.entries.needs_index_step());
+    let has_work = |stream: &Stream| match timer {
+        Timer::KeyIndex(_) => stream.entries.needs_index_step(),
+        _ => stream.entries.key_index().is_some(),
+    };
+    let due = keyspace.get(name).filter(|object| has_work(&object.stream));
     let Some(last_change_index) = due.map(|object| object.info.last_change_index) else { return Ok(()) };
     if context.budget.is_exhausted() {
         return Ok(());
     }
     let mut stream = keyspace.find_stream_mut(name)?;
-    context.budget.spend_work(stream.entries.index_step(context.blocks)?);
-    // WATCH and guards must not take this for a change.
-    stream.touch(last_change_index);
+    let length = stream.entries.counters().length;
+    context.budget.spend_work(match timer {
+        Timer::Cleaning(_) => stream.clean(now_ms, blocks)?,
+        Timer::Tombstones(_) => stream.expire_tombstones(now_ms, blocks)?,
+        _ => stream.entries.index_step(blocks)?,
+    });
+    // WATCH and guards must take only a deletion for a change.
+    let has_deleted = stream.entries.counters().length < length;
+    stream.touch(if has_deleted { index } else { last_change_index });
     // Other streams and commands get their turn before the next step.
-    keyspace.postpone(name, timer, timers, context.now_ms.saturating_add(DELIVERY_INTERVAL_MS));
+    keyspace.postpone(name, timer, timers, now_ms.saturating_add(DELIVERY_INTERVAL_MS));
+    if has_deleted {
+        context.notify(EventFlag::Stream, "xdel", name);
+    }
     Ok(())
 }
 

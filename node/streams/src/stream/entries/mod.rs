@@ -11,6 +11,7 @@
 //! blocks.
 
 mod block_map;
+mod cleaning;
 mod cursor;
 mod index;
 pub(crate) mod key_index;
@@ -24,6 +25,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use self::key_index::buffer::Buffer;
+use self::key_index::cleaner::Cleaner;
+use self::key_index::obsolete::ObsoleteIds;
 use self::key_index::record::{Indexing, PageRow, Record};
 use self::segment_records::Segments;
 use super::counters::Counters;
@@ -79,6 +82,10 @@ pub(crate) struct KeyIndex {
     pub(crate) indexing: Option<Indexing>,
     buffer: Buffer,
     run: Run,
+    /// Set if the stream is compacted.
+    pub(crate) cleaner: Option<Box<Cleaner>>,
+    /// The entries that the present pass of the cleaner is going to delete.
+    pub(crate) obsolete: ObsoleteIds,
 }
 
 /// The sorted records of a key index.
@@ -486,7 +493,8 @@ impl Entries {
     /// For counters that come from elsewhere: if entries are missing, any id before the first entry may have been trimmed.
     fn assume_trimmed(&mut self) {
         let Counters { length, entries_added, first_id, last_id, .. } = self.counters;
-        if length < entries_added {
+        let compacted = self.cleaner().map_or(0, |cleaner| cleaner.deleted);
+        if length.saturating_add(compacted) < entries_added {
             let last = if length == 0 { last_id } else { first_id.prev().unwrap_or_default() };
             self.trimmed_id = self.trimmed_id.max(last);
         }
@@ -526,15 +534,20 @@ impl Entries {
 
     /// Marks entries of a block as deleted. Removes the block if none are left, and rewrites it if most are deleted.
     fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
+        let is_mostly_dead = self.blocks.get(first).is_some_and(|block| block.meta.is_mostly_dead_with(marks));
+        self.mark_without_rewrite(first, body, marks);
+        if is_mostly_dead {
+            self.rewrite(first, body);
+        }
+    }
+
+    fn mark_without_rewrite(&mut self, first: EntryId, body: &View, marks: u128) {
         let Some(meta) = self.blocks.get(first).map(|block| block.meta) else { return };
         let left = || body.live(meta.dead | marks).map(|(_, entry)| entry.id());
         let ends = left().next().zip(left().next_back());
         let bytes = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
         self.apply_deletion(first, Deletion { marks, bytes, ends });
         self.index_deleted(body, marks);
-        if ends.is_some() && meta.is_mostly_dead_with(marks) {
-            self.rewrite(first, body);
-        }
     }
 
     /// Marks entries of a block as deleted, and removes the block if none are left.
@@ -557,11 +570,15 @@ impl Entries {
         self.refresh_first_id();
     }
 
-    /// Replaces the body of a changed block by one without the deleted entries.
+    /// Replaces the body of a changed block by one without the deleted entries, unless the block is gone.
     fn rewrite(&mut self, first: EntryId, body: &View) {
+        let Some(block) = self.blocks.get(first) else { return };
+        self.replace_body(first, Block::from_entries(body.live(block.meta.dead).map(|(_, entry)| entry)));
+    }
+
+    fn replace_body(&mut self, first: EntryId, mut rewritten: Block) {
         let is_last = self.is_last(first);
         let Some(block) = self.blocks.get_mut(first) else { return };
-        let mut rewritten = Block::from_entries(body.live(block.meta.dead).map(|(_, entry)| entry));
         rewritten.seal();
         if let Some(gone) = GoneBlock::body(first, block) {
             self.gone_rows = self.gone_rows.saturating_add(gone.rows());

@@ -95,6 +95,14 @@ impl Buffer {
         self.added.range(first..=last).map(|record| record.id)
     }
 
+    /// The added and the removed records up to `last`.
+    pub(super) fn updates_up_to(
+        &self,
+        last: Record,
+    ) -> (impl DoubleEndedIterator<Item = Record>, impl DoubleEndedIterator<Item = Record>) {
+        (self.added.range(..=last).copied(), self.removed.range(..=last).copied())
+    }
+
     pub(super) fn is_removed(&self, record: Record) -> bool {
         self.removed.ceiling(&record) == Some(&record)
     }

@@ -8,7 +8,9 @@
 //! before the stream's first one. That requires that no id is used twice, so XSETID cannot lower the last id of such a stream.
 
 pub(super) mod buffer;
+pub(crate) mod cleaner;
 mod gaps;
+pub(crate) mod obsolete;
 pub(super) mod record;
 mod rows;
 mod run;
@@ -18,6 +20,9 @@ use std::ops::ControlFlow;
 
 use self::buffer::Buffer;
 pub(crate) use self::buffer::JournalKey;
+use self::cleaner::Cleaner;
+use self::obsolete::ObsoleteIds;
+pub(crate) use self::obsolete::ObsoleteKey;
 use self::record::{Indexing, Record, Update};
 pub(crate) use self::rows::KeyIndexHead;
 pub(crate) use self::run::PageKey;
@@ -25,10 +30,11 @@ use super::index::View;
 use super::{Entries, KeyIndex, Run};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::limits::{
-    INDEXED_BYTES_MAX, INDEXED_ENTRIES_MAX, INDEXING_WORK, KEY_BUFFER_MIN, KEY_BUFFER_SHARE, SWEPT_PAGE_WORK,
-    SWEPT_PAGES_MAX, SWEPT_UPDATES_MAX,
+    INDEXED_BYTES_MAX, INDEXED_ENTRIES_MAX, INDEXING_WORK, KEY_BUFFER_MIN, KEY_BUFFER_SHARE, OVERDUE_BUFFER_MIN,
+    OVERDUE_BUFFER_SHARE, SWEPT_PAGE_WORK, SWEPT_PAGES_MAX, SWEPT_UPDATES_MAX,
 };
 use crate::types::blob::Blob;
+use crate::types::compaction::Compaction;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::key_hash::KeyHash;
@@ -51,7 +57,13 @@ impl KeyIndex {
         if self.indexing.is_none_or(|indexing| id <= indexing.last_id)
             && let Some(key) = Fields::find_packed(packed, &self.field)
         {
-            self.buffer.push(Record { key: KeyHash::of(key), id }, update);
+            let key = KeyHash::of(key);
+            self.buffer.push(Record { key, id }, update);
+            if update == Update::Removed
+                && let Some(pass) = self.cleaner.as_mut().and_then(|cleaner| cleaner.pass.as_mut())
+            {
+                pass.note_deletion(key);
+            }
         }
     }
 
@@ -113,6 +125,30 @@ impl Entries {
         self.key_index.as_deref()
     }
 
+    pub(crate) fn key_index_mut(&mut self) -> Option<&mut KeyIndex> {
+        self.dirty_head |= self.key_index.is_some();
+        self.key_index.as_deref_mut()
+    }
+
+    /// `None` unless the stream is compacted.
+    pub(crate) fn cleaner(&self) -> Option<&Cleaner> {
+        self.key_index()?.cleaner.as_deref()
+    }
+
+    pub(crate) fn compaction(&self) -> Option<&Compaction> {
+        self.cleaner().map(|cleaner| &cleaner.settings)
+    }
+
+    /// Turns compaction on or off, or changes it. Returns false if nothing changes, as in a stream without a key field.
+    pub(crate) fn set_compaction(&mut self, compaction: Option<&Compaction>) -> bool {
+        if self.compaction() == compaction {
+            return false;
+        }
+        let Some(index) = self.key_index_mut() else { return false };
+        index.cleaner = compaction.map(|settings| Box::new(Cleaner::new(settings.clone(), index.cleaner.as_deref())));
+        true
+    }
+
     /// The name of the key field, if the stream has one.
     pub(crate) fn key_field(&self) -> Option<&Blob> {
         self.key_index().map(|index| &index.field)
@@ -134,8 +170,10 @@ impl Entries {
     /// Replaces the index by a new one with this field and incarnation, or by none. Returns the incarnation of the old one.
     pub(crate) fn replace_key_index(&mut self, new: Option<(Blob, u64)>) -> Option<u64> {
         let indexing = (0 < self.counters.length).then(Indexing::default);
-        let new =
-            new.map(|(field, it)| Box::new(KeyIndex { field, indexing, buffer: Buffer::default(), run: Run::new(it) }));
+        let new = new.map(|(field, incarnation)| {
+            let (buffer, run, obsolete) = (Buffer::default(), Run::new(incarnation), ObsoleteIds::default());
+            Box::new(KeyIndex { field, indexing, buffer, run, cleaner: None, obsolete })
+        });
         self.dirty_head = true;
         std::mem::replace(&mut self.key_index, new).map(|old| old.incarnation())
     }
@@ -235,6 +273,12 @@ impl Entries {
     #[inline]
     pub(crate) fn needs_index_step(&self) -> bool {
         self.key_index().is_some_and(|index| index.indexing.is_some() || index.needs_sweep(self.counters.length))
+    }
+
+    /// Returns true if the buffer has grown far beyond the size at which a sweep is due.
+    pub(crate) fn is_sweep_overdue(&self) -> bool {
+        let limit = (self.counters.length / OVERDUE_BUFFER_SHARE).max(OVERDUE_BUFFER_MIN);
+        self.key_index().is_some_and(|index| index.buffer.exceeds(limit))
     }
 
     /// The stored blocks that the next [step](Entries::index_step) probably reads.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 use super::buffer::{Buffer, BufferHead, JournalKey};
+use super::cleaner::Cleaner;
+use super::obsolete::{ObsoleteIds, ObsoleteKey};
 use super::record::Indexing;
 use super::run::{PageKey, RunHead};
 use crate::encoding::block::{Block, BlockError, Blocks};
@@ -27,6 +29,8 @@ pub(crate) struct KeyIndexHead {
     buffer: BufferHead,
     #[n(4)]
     run: RunHead,
+    #[n(5)]
+    cleaner: Option<Box<Cleaner>>,
 }
 
 impl KeyIndex {
@@ -38,18 +42,20 @@ impl KeyIndex {
             indexing,
             buffer: self.buffer.head(),
             run: self.run.head(),
+            cleaner: self.cleaner.clone(),
         }
     }
 
     /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.buffer.dirty_bytes() + self.run.dirty_bytes()
+        self.buffer.dirty_bytes() + self.run.dirty_bytes() + self.obsolete.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze, except those of the head. `stream` is the incarnation of the stream.
     pub(crate) fn freeze(&mut self, stream: u64, frozen: &mut Piece) {
         let earlier = frozen.bodies.len();
         self.buffer.freeze(self.incarnation(), frozen);
+        self.obsolete.freeze(self.incarnation(), frozen);
         self.run.freeze(frozen);
         frozen.bodies.iter_mut().skip(earlier).for_each(|it| it.owner = Some(Box::new(BodyOwner::KeyIndex(stream))));
     }
@@ -61,12 +67,16 @@ impl KeyIndex {
 
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
         self.buffer.all_rows(self.incarnation(), frozen);
+        self.obsolete.all_rows(self.incarnation(), frozen);
         self.run.all_rows(blocks, frozen)
     }
 
     /// Starts to restore with the head. The other rows are added later, in the order of their keys.
-    pub(crate) fn restore(KeyIndexHead { incarnation, field, indexing, buffer, run }: KeyIndexHead) -> KeyIndex {
-        KeyIndex { field, indexing, buffer: Buffer::restore(buffer), run: Run::restore(incarnation, run) }
+    pub(crate) fn restore(
+        KeyIndexHead { incarnation, field, indexing, buffer, run, cleaner }: KeyIndexHead,
+    ) -> KeyIndex {
+        let (buffer, run) = (Buffer::restore(buffer), Run::restore(incarnation, run));
+        KeyIndex { field, indexing, buffer, run, cleaner, obsolete: ObsoleteIds::default() }
     }
 
     pub(crate) fn restore_block(&mut self, first: EntryId, row: IndexRow) -> Result<(), DecodeError> {
@@ -79,6 +89,11 @@ impl KeyIndex {
 
     pub(crate) fn restore_journal(&mut self, key: &JournalKey, row: &[u8]) -> Result<(), DecodeError> {
         self.buffer.restore_page(key.number, JournalKey::decode_value(row)?)
+    }
+
+    pub(crate) fn restore_obsolete(&mut self, key: &ObsoleteKey, row: &[u8]) -> Result<(), DecodeError> {
+        self.obsolete.restore(key.first, ObsoleteKey::decode_value(row)?);
+        Ok(())
     }
 
     pub(crate) fn finish_restore(&mut self) -> Result<(), DecodeError> {

@@ -106,10 +106,40 @@ impl Run {
         Ok(ControlFlow::Continue(()))
     }
 
+    /// Passes the records of all keys from `last` down to `visit`. It reads no page after `visit` has stopped.
+    pub(super) fn visit_backwards(
+        &self,
+        last: Record,
+        blocks: &dyn Blocks,
+        mut visit: impl FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, BlockError> {
+        let mut records = Vec::new();
+        for (_, page) in self.directory.items().range(..=last).rev() {
+            let entry = self.read(*page, blocks)?;
+            for (key, ids) in groups(content(&entry)) {
+                records.extend(decode_ids(ids).map(|id| Record { key, id }).filter(|record| *record <= last));
+            }
+            if records.drain(..).rev().try_for_each(&mut visit).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// The stored blocks of the last `count` pages that begin at or before a record, the last one first.
+    pub(super) fn blocks_up_to(&self, record: Record, count: usize) -> impl Iterator<Item = (BlockKey, u32)> {
+        let pages = self.directory.items().range(..=record).rev().take(count);
+        pages.filter_map(|(_, page)| self.block_of(*page))
+    }
+
+    fn block_of(&self, page: PageRow) -> Option<(BlockKey, u32)> {
+        self.stored.spans_from(page.id()).next()?.stored
+    }
+
     /// The stored blocks of at most `count` pages, from that in which a record would be.
     pub(super) fn blocks_from(&self, record: Record, count: usize) -> impl Iterator<Item = (BlockKey, u32)> {
         let pages = self.directory.items().range(self.start_of_page(record)..).take(count);
-        pages.filter_map(|(_, page)| self.stored.spans_from(page.id()).next()?.stored)
+        pages.filter_map(|(_, page)| self.block_of(*page))
     }
 
     /// The first record after `count` pages, from that in which a record would be. `None` if no page follows them.
