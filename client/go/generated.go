@@ -256,6 +256,44 @@ type CapacityInfo struct {
 	WaitsForGroup bool `pb:"waits_for_group"`
 }
 
+// Describes the entries that mark their keys as deleted. Such an entry disappears after its lifetime, and with it the
+// key.
+type Tombstone struct {
+	// The name of a field other than the key field, 1 to 1,024 bytes.
+	Field string `pb:"field"`
+
+	// The value that this field has in a tombstone, at most 1,024 bytes.
+	Value string `pb:"value"`
+
+	// How long a tombstone stays after the earlier entries of its key were deleted. A reader without a group must reach
+	// the end of the stream within this time. Zero: one day.
+	Lifetime time.Duration `pb:"lifetime_ms"`
+}
+
+// Which entries a compacted stream keeps for each value of its key field. Entries without that field stay.
+type Compaction struct {
+	// How many of its last entries each key keeps, at most 10,000. Zero: 1.
+	Keep int64 `pb:"keep"`
+
+	// Which entries mark their keys as deleted. This needs a Keep of 1. Nil: every key stays.
+	Tombstone *Tombstone `pb:"tombstone"`
+}
+
+// The result of GetCompaction.
+type CompactionInfo struct {
+	// Nil: the stream is not compacted.
+	Compaction *Compaction `pb:"compaction"`
+
+	// Up to this id, no key has more entries than it keeps. 0-0 at first.
+	CleanedID ID `pb:"cleaned_id"`
+
+	// The number of entries that compaction has deleted since it was turned on.
+	Deleted int64 `pb:"deleted"`
+
+	// The group that must finish entries before compaction can get further. Zero: there is none.
+	WaitsForGroup string `pb:"waits_for_group"`
+}
+
 // How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits.
 type OffloadLimits struct {
 	// By the time in an entry's id. Nil: no limit.

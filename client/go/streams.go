@@ -84,6 +84,25 @@ func (c *Client) GetKeyField(ctx context.Context, stream string) (string, error)
 	return string(response.KeyField), err
 }
 
+// SetCompaction makes a stream with a key field keep only the last entries of each key. nil keeps all entries from now on. The server
+// deletes the others after the call, once all groups have finished them.
+func (c *Client) SetCompaction(ctx context.Context, stream string, compaction *Compaction) error {
+	request := &pb.SetCompactionRequest{Stream: stream}
+	if compaction != nil {
+		request.Compaction = &pb.Compaction{}
+		if err := toMessage(*compaction, request.Compaction); err != nil {
+			return err
+		}
+	}
+	return c.call(ctx, request, &pb.SetCompactionResponse{})
+}
+
+// GetCompaction returns the compaction of a stream, and how far it has come. It fails with [ErrNotFound] for a missing stream.
+func (c *Client) GetCompaction(ctx context.Context, stream string) (CompactionInfo, error) {
+	response, err := invoke[pb.GetCompactionResponse](ctx, c, &pb.GetCompactionRequest{Stream: stream})
+	return fromMessage[CompactionInfo](response), err
+}
+
 // EraseKey deletes all entries with this value in the key field, also retries, dead letters and scheduled ones, and returns their number.
 // An error can leave a part of them deleted.
 func (c *Client) EraseKey(ctx context.Context, stream, key string) (int64, error) {

@@ -135,6 +135,78 @@ impl OffloadLimits {
     }
 }
 
+/// Which entries a compacted stream keeps for each value of its key field. Entries without that field stay.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Compaction {
+    /// How many of its last entries each key keeps, at most 10,000. `None`: 1.
+    pub keep: Option<u64>,
+    /// Which entries mark their keys as deleted. This needs a `keep` of 1. `None`: every key stays.
+    pub tombstone: Option<Tombstone>,
+}
+
+impl Compaction {
+    /// Creates the settings. Those that have no parameter here are unset.
+    pub fn new() -> Self {
+        Self { keep: None, tombstone: None }
+    }
+
+    /// Sets [`keep`](field@Self::keep).
+    pub fn keep(mut self, keep: u64) -> Self {
+        self.keep = Some(keep);
+        self
+    }
+
+    /// Sets [`tombstone`](field@Self::tombstone).
+    pub fn tombstone(mut self, tombstone: Tombstone) -> Self {
+        self.tombstone = Some(tombstone);
+        self
+    }
+
+    pub(crate) fn into_message(self) -> pb::Compaction {
+        pb::Compaction { keep: self.keep, tombstone: self.tombstone.map(Tombstone::into_message) }
+    }
+
+    pub(crate) fn from_message(message: pb::Compaction) -> Self {
+        Self { keep: message.keep, tombstone: message.tombstone.map(Tombstone::from_message) }
+    }
+}
+
+/// Describes the entries that mark their keys as deleted. Such an entry disappears after its lifetime, and with it the
+/// key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tombstone {
+    /// The name of a field other than the key field, 1 to 1,024 bytes.
+    pub field: Bytes,
+    /// The value that this field has in a tombstone, at most 1,024 bytes.
+    pub value: Bytes,
+    /// How long a tombstone stays after the earlier entries of its key were deleted. A reader without a group must
+    /// reach the end of the stream within this time. `None`: one day.
+    pub lifetime: Option<Duration>,
+}
+
+impl Tombstone {
+    /// Creates the settings. Those that have no parameter here are unset.
+    pub fn new(field: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        Self { field: field.into(), value: value.into(), lifetime: None }
+    }
+
+    /// Sets [`lifetime`](field@Self::lifetime).
+    pub fn lifetime(mut self, lifetime: Duration) -> Self {
+        self.lifetime = Some(lifetime);
+        self
+    }
+
+    pub(crate) fn into_message(self) -> pb::Tombstone {
+        pb::Tombstone { field: self.field, value: self.value, lifetime_ms: self.lifetime.map(ms) }
+    }
+
+    pub(crate) fn from_message(message: pb::Tombstone) -> Self {
+        Self { field: message.field, value: message.value, lifetime: message.lifetime_ms.map(Duration::from_millis) }
+    }
+}
+
 /// The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. A setting
 /// without any limit or option therefore makes an exception from a shorter pattern, and an absent one does not.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -949,6 +1021,39 @@ impl Response for pb::GetCapacityResponse {
 
     fn value(self) -> CapacityInfo {
         CapacityInfo::from_message(self)
+    }
+}
+
+/// The result of [`get_compaction`](crate::Client::get_compaction).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CompactionInfo {
+    /// `None`: the stream is not compacted.
+    pub compaction: Option<Compaction>,
+    /// Up to this id, no key has more entries than it keeps. 0-0 at first.
+    pub cleaned_id: EntryId,
+    /// The number of entries that compaction has deleted since it was turned on.
+    pub deleted: u64,
+    /// The group that must finish entries before compaction can get further. `None`: there is none.
+    pub waits_for_group: Option<String>,
+}
+
+impl CompactionInfo {
+    pub(crate) fn from_message(message: pb::GetCompactionResponse) -> Self {
+        Self {
+            compaction: message.compaction.map(Compaction::from_message),
+            cleaned_id: EntryId::from_message(message.cleaned_id.unwrap_or_default()),
+            deleted: message.deleted,
+            waits_for_group: message.waits_for_group,
+        }
+    }
+}
+
+impl Response for pb::GetCompactionResponse {
+    type Value = CompactionInfo;
+
+    fn value(self) -> CompactionInfo {
+        CompactionInfo::from_message(self)
     }
 }
 
@@ -1948,6 +2053,8 @@ pub enum Finding {
     FieldMissing,
     /// The stream is far beyond its retention, because the group has not finished the oldest entries.
     HoldsRetention,
+    /// Most of a compacted stream cannot be cleaned, because the group has not finished it.
+    HoldsCompaction,
 }
 
 impl Finding {
@@ -1982,6 +2089,7 @@ impl Finding {
             Self::FilterMatchesNothing => "filter_matches_nothing",
             Self::FieldMissing => "field_missing",
             Self::HoldsRetention => "holds_retention",
+            Self::HoldsCompaction => "holds_compaction",
         }
     }
 
@@ -2021,6 +2129,7 @@ impl From<pb::Finding> for Finding {
             pb::Finding::FilterMatchesNothing => Self::FilterMatchesNothing,
             pb::Finding::FieldMissing => Self::FieldMissing,
             pb::Finding::HoldsRetention => Self::HoldsRetention,
+            pb::Finding::HoldsCompaction => Self::HoldsCompaction,
         }
     }
 }

@@ -85,6 +85,8 @@ async fn every_rpc_has_a_method() {
     let _ = client.history("k", Range::of("s")).await;
     let _ = client.set_key_field("s", "k").await;
     let _ = client.get_key_field("s").await;
+    let _ = client.set_compaction("s", None).await;
+    let _ = client.get_compaction("s").await;
     let _ = client.erase_key("s", "k").await;
     let _ = client.set_recurring_schedule(RecurringSchedule::cron("s", "n", "* * * * *")).await;
     let _ = client.list_schedules("s").try_collect::<Vec<_>>().await;

@@ -36,6 +36,8 @@ const (
 	StreamService_GetCapacity_FullMethodName       = "/millstream.v1.StreamService/GetCapacity"
 	StreamService_SetKeyField_FullMethodName       = "/millstream.v1.StreamService/SetKeyField"
 	StreamService_GetKeyField_FullMethodName       = "/millstream.v1.StreamService/GetKeyField"
+	StreamService_SetCompaction_FullMethodName     = "/millstream.v1.StreamService/SetCompaction"
+	StreamService_GetCompaction_FullMethodName     = "/millstream.v1.StreamService/GetCompaction"
 	StreamService_RecordIdempotency_FullMethodName = "/millstream.v1.StreamService/RecordIdempotency"
 	StreamService_ListStreams_FullMethodName       = "/millstream.v1.StreamService/ListStreams"
 	StreamService_DeleteStream_FullMethodName      = "/millstream.v1.StreamService/DeleteStream"
@@ -90,11 +92,20 @@ type StreamServiceClient interface {
 	GetCapacity(ctx context.Context, in *GetCapacityRequest, opts ...grpc.CallOption) (*GetCapacityResponse, error)
 	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
 	// call.
-	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries, or is
+	// compacted by another field.
 	SetKeyField(ctx context.Context, in *SetKeyFieldRequest, opts ...grpc.CallOption) (*SetKeyFieldResponse, error)
 	// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
 	// Errors: STREAM_NOT_FOUND.
 	GetKeyField(ctx context.Context, in *GetKeyFieldRequest, opts ...grpc.CallOption) (*GetKeyFieldResponse, error)
+	// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
+	// server deletes the others after the call, once all groups have finished them.
+	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
+	// the defaults.
+	SetCompaction(ctx context.Context, in *SetCompactionRequest, opts ...grpc.CallOption) (*SetCompactionResponse, error)
+	// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
+	// Errors: STREAM_NOT_FOUND.
+	GetCompaction(ctx context.Context, in *GetCompactionRequest, opts ...grpc.CallOption) (*GetCompactionResponse, error)
 	// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
 	// STREAM_NOT_FOUND, ENTRY_NOT_FOUND, IDEMPOTENCY_CONFLICT.
 	RecordIdempotency(ctx context.Context, in *RecordIdempotencyRequest, opts ...grpc.CallOption) (*RecordIdempotencyResponse, error)
@@ -264,6 +275,26 @@ func (c *streamServiceClient) GetKeyField(ctx context.Context, in *GetKeyFieldRe
 	return out, nil
 }
 
+func (c *streamServiceClient) SetCompaction(ctx context.Context, in *SetCompactionRequest, opts ...grpc.CallOption) (*SetCompactionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetCompactionResponse)
+	err := c.cc.Invoke(ctx, StreamService_SetCompaction_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *streamServiceClient) GetCompaction(ctx context.Context, in *GetCompactionRequest, opts ...grpc.CallOption) (*GetCompactionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetCompactionResponse)
+	err := c.cc.Invoke(ctx, StreamService_GetCompaction_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *streamServiceClient) RecordIdempotency(ctx context.Context, in *RecordIdempotencyRequest, opts ...grpc.CallOption) (*RecordIdempotencyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RecordIdempotencyResponse)
@@ -352,11 +383,20 @@ type StreamServiceServer interface {
 	GetCapacity(context.Context, *GetCapacityRequest) (*GetCapacityResponse, error)
 	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
 	// call.
-	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries, or is
+	// compacted by another field.
 	SetKeyField(context.Context, *SetKeyFieldRequest) (*SetKeyFieldResponse, error)
 	// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
 	// Errors: STREAM_NOT_FOUND.
 	GetKeyField(context.Context, *GetKeyFieldRequest) (*GetKeyFieldResponse, error)
+	// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
+	// server deletes the others after the call, once all groups have finished them.
+	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
+	// the defaults.
+	SetCompaction(context.Context, *SetCompactionRequest) (*SetCompactionResponse, error)
+	// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
+	// Errors: STREAM_NOT_FOUND.
+	GetCompaction(context.Context, *GetCompactionRequest) (*GetCompactionResponse, error)
 	// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
 	// STREAM_NOT_FOUND, ENTRY_NOT_FOUND, IDEMPOTENCY_CONFLICT.
 	RecordIdempotency(context.Context, *RecordIdempotencyRequest) (*RecordIdempotencyResponse, error)
@@ -417,6 +457,12 @@ func (UnimplementedStreamServiceServer) SetKeyField(context.Context, *SetKeyFiel
 }
 func (UnimplementedStreamServiceServer) GetKeyField(context.Context, *GetKeyFieldRequest) (*GetKeyFieldResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method GetKeyField not implemented")
+}
+func (UnimplementedStreamServiceServer) SetCompaction(context.Context, *SetCompactionRequest) (*SetCompactionResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SetCompaction not implemented")
+}
+func (UnimplementedStreamServiceServer) GetCompaction(context.Context, *GetCompactionRequest) (*GetCompactionResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method GetCompaction not implemented")
 }
 func (UnimplementedStreamServiceServer) RecordIdempotency(context.Context, *RecordIdempotencyRequest) (*RecordIdempotencyResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method RecordIdempotency not implemented")
@@ -713,6 +759,42 @@ func _StreamService_GetKeyField_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StreamService_SetCompaction_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetCompactionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StreamServiceServer).SetCompaction(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StreamService_SetCompaction_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StreamServiceServer).SetCompaction(ctx, req.(*SetCompactionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StreamService_GetCompaction_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetCompactionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StreamServiceServer).GetCompaction(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StreamService_GetCompaction_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StreamServiceServer).GetCompaction(ctx, req.(*GetCompactionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StreamService_RecordIdempotency_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecordIdempotencyRequest)
 	if err := dec(in); err != nil {
@@ -851,6 +933,14 @@ var StreamService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetKeyField",
 			Handler:    _StreamService_GetKeyField_Handler,
+		},
+		{
+			MethodName: "SetCompaction",
+			Handler:    _StreamService_SetCompaction_Handler,
+		},
+		{
+			MethodName: "GetCompaction",
+			Handler:    _StreamService_GetCompaction_Handler,
 		},
 		{
 			MethodName: "RecordIdempotency",

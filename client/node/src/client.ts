@@ -18,14 +18,16 @@ import type { BulkHandler, ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
 import {
-  fromCapacityInfo, fromPolicyInfo, fromStreamSettings, POLICY_OPTIONS, toCapacity, toChanges, toDefaults, toPattern, toPolicy, toUpdate,
+  fromCapacityInfo, fromCompactionInfo, fromPolicyInfo, fromStreamSettings, POLICY_OPTIONS, toCapacity, toChanges, toCompaction, toDefaults,
+  toPattern, toPolicy, toUpdate,
 } from './settings.js';
 import { Producer, type ProducerOptions, type Producers } from './producer.js';
 import { toNamed, toRecurrence } from './schedules.js';
 import { Tracing } from './tracing.js';
 import { Transport } from './transport.js';
 import type {
-  AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Defaults, Due, EntryId, Fields, GroupInfo,
+  AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, Compaction, CompactionInfo, ConsumerInfo, Defaults, Due, EntryId,
+  Fields, GroupInfo,
   IdempotencyWindow, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, QueueOptions, RangeOptions,
   Recurrence, ScheduleOptions, StreamChanges, StreamInfo, StreamSettings, TailOptions, Threshold, Value, WriteOptions,
 } from './types.js';
@@ -400,6 +402,20 @@ export class Client {
   /** Returns the name of the key field, if the stream has one. Fails with NotFoundError if the stream is missing. */
   async getKeyField(stream: string, options: CallOptions = {}): Promise<string | undefined> {
     return fromBytes((await this.#calls.read(StreamService.method.getKeyField, toStream(stream), options)).keyField) || undefined;
+  }
+
+  /**
+   * Makes a stream with a key field keep only the last entries of each key: one, unless `keep` says otherwise. null keeps all entries from
+   * now on. The server deletes the others after the call, once all groups have finished them.
+   */
+  async setCompaction(stream: string, compaction: Compaction | null, options: WriteOptions = {}): Promise<void> {
+    const request = { ...toStream(stream), compaction: compaction === null ? undefined : toCompaction(compaction) };
+    await this.#calls.write(StreamService.method.setCompaction, request, options);
+  }
+
+  /** Returns the compaction of a stream, and how far it has come. Fails with NotFoundError if the stream is missing. */
+  async getCompaction(stream: string, options: CallOptions = {}): Promise<CompactionInfo> {
+    return fromCompactionInfo(await this.#calls.read(StreamService.method.getCompaction, toStream(stream), options));
   }
 
   /** Yields the entries with this value in the key field, like `range`. Fails with InvalidArgumentError if there is no index. */

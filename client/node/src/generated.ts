@@ -215,6 +215,42 @@ export interface StreamChanges {
   retention?: Retention;
 }
 
+/**
+ * Describes the entries that mark their keys as deleted. Such an entry disappears after its lifetime, and with it the
+ * key.
+ */
+export interface Tombstone {
+  /** The name of a field other than the key field, 1 to 1,024 bytes. */
+  field: string;
+  /** The value that this field has in a tombstone, at most 1,024 bytes. */
+  value: string;
+  /**
+   * How long a tombstone stays after the earlier entries of its key were deleted. A reader without a group must reach
+   * the end of the stream within this time. Absent: one day.
+   */
+  lifetimeMs?: number;
+}
+
+/** Which entries a compacted stream keeps for each value of its key field. Entries without that field stay. */
+export interface Compaction {
+  /** How many of its last entries each key keeps, at most 10,000. Absent: 1. */
+  keep?: number;
+  /** Which entries mark their keys as deleted. This needs a `keep` of 1. Absent: every key stays. */
+  tombstone?: Tombstone;
+}
+
+/** The result of `getCompaction`. */
+export interface CompactionInfo {
+  /** Absent: the stream is not compacted. */
+  compaction?: Compaction;
+  /** Up to this id, no key has more entries than it keeps. 0-0 at first. */
+  cleanedId?: EntryId;
+  /** The number of entries that compaction has deleted since it was turned on. */
+  deleted: number;
+  /** The group that must finish entries before compaction can get further. Absent: there is none. */
+  waitsForGroup?: string;
+}
+
 /** How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits. */
 export interface OffloadLimits {
   /** By the time in an entry's id. Absent: no limit. */

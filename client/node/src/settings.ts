@@ -11,7 +11,8 @@ import * as patterns from './gen/millstream/v1/defaults_service_pb.js';
 import * as pb from './gen/millstream/v1/delivery_service_pb.js';
 import * as streams from './gen/millstream/v1/stream_service_pb.js';
 import type {
-  Capacity, CapacityInfo, Condition, Defaults, EntryId, PatternDefaults, Policy, PolicyChanges, PolicyInfo, StreamChanges, StreamSettings,
+  Capacity, CapacityInfo, Compaction, CompactionInfo, Condition, Defaults, EntryId, PatternDefaults, Policy, PolicyChanges, PolicyInfo,
+  StreamChanges, StreamSettings,
 } from './types.js';
 
 type Properties = Record<string, unknown>;
@@ -38,6 +39,10 @@ export function toDefaults(defaults: Defaults): patterns.Defaults {
 
 export function toCapacity(capacity: Capacity): streams.Capacity {
   return toMessage(streams.CapacitySchema, 'capacity', capacity, '') as streams.Capacity;
+}
+
+export function toCompaction(compaction: Compaction): streams.Compaction {
+  return toMessage(streams.CompactionSchema, 'compaction', compaction, '') as streams.Compaction;
 }
 
 export function toPolicy(policy: Policy): pb.Policy {
@@ -129,6 +134,10 @@ export function fromCapacityInfo(info: streams.GetCapacityResponse): CapacityInf
   const { capacity, length, bytes, unfinished, full } = info;
   const limits = fromMessage(streams.CapacitySchema, capacity ?? {}) as Capacity;
   return { capacity: limits, length: Number(length), bytes: Number(bytes), unfinished: Number(unfinished), full };
+}
+
+export function fromCompactionInfo(info: streams.GetCompactionResponse): CompactionInfo {
+  return fromMessage(streams.GetCompactionResponseSchema, { ...info, header: undefined }) as CompactionInfo;
 }
 
 export function fromPolicyInfo(info: pb.GetPolicyResponse): PolicyInfo {

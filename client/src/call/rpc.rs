@@ -134,6 +134,8 @@ rpcs! {
         "GetCapacity" GetCapacityRequest => GetCapacityResponse: query;
         "SetKeyField" SetKeyFieldRequest => SetKeyFieldResponse: mutation;
         "GetKeyField" GetKeyFieldRequest => GetKeyFieldResponse: query;
+        "SetCompaction" SetCompactionRequest => SetCompactionResponse: mutation;
+        "GetCompaction" GetCompactionRequest => GetCompactionResponse: query;
         "RecordIdempotency" RecordIdempotencyRequest => RecordIdempotencyResponse: mutation;
         "ListStreams" ListStreamsRequest => ListStreamsResponse: query;
         "DeleteStream" DeleteStreamRequest => DeleteStreamResponse: mutation;

@@ -1,10 +1,10 @@
-//! The key field of a stream.
+//! The key field of a stream, and its compaction.
 
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use crate::types::receipt;
-use crate::{Client, Error, Receipt};
+use crate::{Client, Compaction, CompactionInfo, Error, Receipt};
 
 impl Client {
     /// Lets a stream index its entries by a field, for [`Client::history`] and [`Append::if_key_last_id`](crate::Append::if_key_last_id).
@@ -23,6 +23,25 @@ impl Client {
     pub async fn get_key_field(&self, stream: impl Into<String>) -> Result<Option<Bytes>, Error> {
         let response = self.call(pb::GetKeyFieldRequest { stream: stream.into(), options: None }).await?;
         Ok(Some(response.key_field).filter(|name| !name.is_empty()))
+    }
+
+    /// Makes a stream with a key field keep only the last entries of each key. `None` keeps all entries from now on. The server deletes the
+    /// others after the call, once all groups have finished them (XCOMPACT).
+    ///
+    /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from the defaults.
+    pub async fn set_compaction(
+        &self,
+        stream: impl Into<String>,
+        compaction: Option<Compaction>,
+    ) -> Result<Receipt, Error> {
+        let compaction = compaction.map(Compaction::into_message);
+        let request = pb::SetCompactionRequest { stream: stream.into(), compaction, request: None };
+        Ok(receipt(self.call(request).await?.receipt))
+    }
+
+    /// Returns the compaction of a stream, and how far it has come. Errors: STREAM_NOT_FOUND.
+    pub async fn get_compaction(&self, stream: impl Into<String>) -> Result<CompactionInfo, Error> {
+        self.send(pb::GetCompactionRequest { stream: stream.into(), options: None }).await
     }
 
     /// Deletes all entries with this value in the key field, with their retries, dead letters and scheduled entries, and returns the

@@ -415,6 +415,8 @@ impl StreamService for Node {
         get_capacity(GetCapacityRequest) -> GetCapacityResponse,
         set_key_field(SetKeyFieldRequest) -> SetKeyFieldResponse,
         get_key_field(GetKeyFieldRequest) -> GetKeyFieldResponse,
+        set_compaction(SetCompactionRequest) -> SetCompactionResponse,
+        get_compaction(GetCompactionRequest) -> GetCompactionResponse,
         history(HistoryRequest) -> HistoryResponse,
         erase_key(EraseKeyRequest) -> EraseKeyResponse,
         record_idempotency(RecordIdempotencyRequest) -> RecordIdempotencyResponse,

@@ -1,14 +1,18 @@
-//! The calls of `millstream.v1.StreamService` for the key field of a stream.
+//! The calls of `millstream.v1.StreamService` for the key field of a stream, and for its compaction.
 
 use bytes::Bytes;
 use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
-use millstream_streams::{Answer, Blob, Command, EntryId, EraseKey, KeyHash, Query, RangeQuery, Reply, SetKeyField};
+use millstream_streams::limits::TOMBSTONE_MS_DEFAULT;
+use millstream_streams::{
+    Answer, Blob, Command, Compaction, EntryId, EraseKey, KeyHash, Query, RangeQuery, Reply, SetCompaction,
+    SetKeyField, Tombstone,
+};
 
 use super::call::{Call, query_call, write_call};
 use super::errors::{ApiError, Result};
 use super::parse::{PAGE_DEFAULT, count, range_end, range_start, stream};
-use super::response::Payloads;
+use super::response::{self, Payloads};
 
 impl Call for pb::SetKeyFieldRequest {
     write_call!("set_key_field", pb::SetKeyFieldResponse);
@@ -39,6 +43,57 @@ impl Call for pb::GetKeyFieldRequest {
             indexed: info.indexed,
             length: info.length,
             index_bytes: info.index_bytes,
+        })
+    }
+}
+
+impl Call for pb::SetCompactionRequest {
+    write_call!("set_compaction", pb::SetCompactionResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        let compaction = self.compaction.map(|compaction| Compaction {
+            keep: compaction.keep.unwrap_or(1),
+            tombstone: compaction.tombstone.map(|tombstone| Tombstone {
+                field: Blob::from(&tombstone.field),
+                value: Blob::from(&tombstone.value),
+                lifetime_ms: tombstone.lifetime_ms.unwrap_or(TOMBSTONE_MS_DEFAULT),
+            }),
+        });
+        Ok(SetCompaction { stream: stream(&self.stream)?, compaction }.into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetCompactionResponse> {
+        let Reply::CompactionSet(_) = reply else { return Err(ApiError::mismatched()) };
+        Ok(pb::SetCompactionResponse::default())
+    }
+}
+
+impl Call for pb::GetCompactionRequest {
+    query_call!("get_key_field", pb::GetCompactionResponse);
+
+    fn command(self, _: &Limits) -> Result<Command> {
+        Ok(Query::KeyField(stream(&self.stream)?).into())
+    }
+
+    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::GetCompactionResponse> {
+        let Reply::Answer(Answer::KeyField(info)) = reply else { return Err(ApiError::mismatched()) };
+        let Some(info) = info.compaction else {
+            return Ok(pb::GetCompactionResponse {
+                cleaned_id: Some(response::id(EntryId::MIN)),
+                ..Default::default()
+            });
+        };
+        let tombstone = info.settings.tombstone.as_ref().map(|tombstone| pb::Tombstone {
+            field: Bytes::from(&tombstone.field),
+            value: Bytes::from(&tombstone.value),
+            lifetime_ms: Some(tombstone.lifetime_ms),
+        });
+        Ok(pb::GetCompactionResponse {
+            header: None,
+            compaction: Some(pb::Compaction { keep: Some(info.settings.keep), tombstone }),
+            cleaned_id: Some(response::id(info.cleaned_id)),
+            deleted: info.deleted,
+            waits_for_group: info.waits_for.map(|group| group.as_str().to_owned()),
         })
     }
 }

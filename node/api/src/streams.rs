@@ -41,6 +41,8 @@ pub(super) const RPCS: Rpcs = &[
     ("ConfigureStream", call::<pb::ConfigureStreamRequest>),
     ("SetCapacity", call::<pb::SetCapacityRequest>),
     ("GetCapacity", call::<pb::GetCapacityRequest>),
+    ("SetCompaction", call::<pb::SetCompactionRequest>),
+    ("GetCompaction", call::<pb::GetCompactionRequest>),
     ("SetKeyField", call::<pb::SetKeyFieldRequest>),
     ("GetKeyField", call::<pb::GetKeyFieldRequest>),
     ("RecordIdempotency", call::<pb::RecordIdempotencyRequest>),

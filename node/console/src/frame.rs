@@ -54,6 +54,7 @@ pub(super) fn notice(done: &str, count: u64) -> Option<String> {
         ("retention", _) => "The retention was changed.".to_owned(),
         ("move", _) => "The group was moved.".to_owned(),
         ("key-field", _) => "The key field was changed.".to_owned(),
+        ("compaction", _) => "The compaction was changed.".to_owned(),
         ("trim" | "erase", _) => format!("{entries} deleted."),
         _ => return None,
     };

@@ -54,6 +54,8 @@ SAMPLES = [
     ("GetStream", S),
     ("GetCapacity", S),
     ("GetKeyField", S),
+    ("SetCompaction", S | {"compaction": {"keep": 100}}),
+    ("GetCompaction", S),
     ("ListStreams", {"prefix": "ord"}),
     ("CreateGroup", G | {"position": {"end": True}}),
     ("SetGroupPosition", G | {"position": {"after": {}}, "entries_read": 0}),

@@ -115,3 +115,20 @@ fn a_key_field_is_set_searched_and_erased() {
         assert_eq!(redis.ask("XLEN s").await, ":1");
     });
 }
+
+#[test]
+fn compaction_is_reviewed_set_and_shown() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XKEYFIELD s k MKSTREAM", "XADD s 1 k a", "XGROUP CREATE s slow 0"]).await;
+        let (action, form) = ("do=compaction&stream=s", "keep=1&field=gone&value=%3Cyes%3E&lifetime=2h");
+        browser.act_after(action, form, &["This deletes all but the last 1 of each key."]).await;
+        let shown =
+            ["Compaction keeps 1 entry of each key.", "gone=&#60;yes&#62; deletes its key after 2h", "the group slow."];
+        browser.get("/stream?stream=s").await.check(200, &shown);
+        browser.act_after(action, "keep=", &["The stream keeps all entries from now on."]).await;
+        assert!(!redis.ask("XINFO KEYFIELD s").await.contains("keep"));
+    });
+}

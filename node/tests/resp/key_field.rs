@@ -1,7 +1,9 @@
 //! Key fields over RESP and gRPC. The tests of the state machine cover the index itself.
 
+use std::time::Duration;
+
 use futures::TryStreamExt;
-use millstream_client::{Append, Batch, EntryId, Error, ErrorReason, Range};
+use millstream_client::{Append, Batch, Compaction, EntryId, Error, ErrorReason, Range, Tombstone};
 
 use super::support::{Redis, request, with_resp};
 use crate::support::{Cluster, run};
@@ -31,6 +33,13 @@ fn commands_and_their_refusals() {
             ("XHISTORY s a START (1 END +", r#"[["3-0" ["k" "a"]]]"#),
             ("XHISTORY s a COUNT 0", "-ERR COUNT must be at least 1"),
             ("XINFO KEYFIELD s", r#"["field" "k" "ready" :1 "indexed" "#),
+            ("XCOMPACT s KEEP 0", "-ERR "),
+            ("XCOMPACT s KEEP", "-ERR syntax error, expected KEEP count"),
+            ("XCOMPACT s TOMBSTONE f v", "-ERR syntax error, expected KEEP count"),
+            ("XCOMPACT s KEEP 1 LIFETIME 5", "-ERR LIFETIME needs TOMBSTONE"),
+            ("XCOMPACT s KEEP 2 TOMBSTONE f v", "-ERR "),
+            ("XCOMPACT missing KEEP 1", "-ERR no such key"),
+            ("XCOMPACT s OFF", "OK"),
             ("XERASE s a", ":2"),
             ("XADD s IFKEYLAST 3 4 k a", "-CONFLICT the last id of the key is 0-0"),
             ("XDEFAULTS SET e:* KEYFIELD k", "OK"),
@@ -90,5 +99,27 @@ fn an_existing_stream_is_indexed_and_a_long_history_comes_in_pages() {
         assert_eq!(connect().ask("XERASE s 1").await, ":1502");
         let in_script = eval(&mut connect(), "return redis.call('XERASE', KEYS[1], 0)").await;
         assert!(in_script.starts_with("-ERR only 1000 entries"), "{in_script}");
+    });
+}
+
+#[test]
+fn a_stream_is_compacted_and_its_tombstones_expire() {
+    let cluster = Cluster::start(3, with_resp);
+    let connect = || Redis::connect(&cluster, cluster.leader() % 3 + 1);
+    let compaction = Compaction::new().tombstone(Tombstone::new("gone", "yes").lifetime(Duration::from_millis(100)));
+    run(async {
+        let entries = ["XADD s 1 k a", "XADD s 2 k b", "XADD s 3 k a gone no", "XADD s 4 k b gone yes"];
+        connect().ask_all(&[&["XKEYFIELD s k MKSTREAM"][..], &entries].concat()).await;
+        cluster.client([1]).set_compaction("s", Some(compaction.clone())).await.expect("set");
+    });
+    let is_clean = || run(async { connect().ask("XRANGE s - +").await }) == r#"[["3-0" ["k" "a" "gone" "no"]]]"#;
+    cluster.eventually("only the last entry of a", || is_clean().then_some(()));
+    run(async {
+        let info = cluster.client([1]).get_compaction("s").await.expect("read");
+        assert_eq!((info.compaction, info.cleaned_id, info.deleted), (Some(compaction.keep(1)), EntryId::new(4, 0), 3));
+
+        let mut redis = connect();
+        redis.ask_all(&["ACL SETUSER app on >secret ~* +@stream -xkeyfield", "AUTH app secret"]).await;
+        assert!(redis.ask("XCOMPACT s OFF").await.starts_with("-NOPERM"));
     });
 }

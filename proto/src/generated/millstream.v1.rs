@@ -1616,6 +1616,83 @@ pub struct GetKeyFieldResponse {
     #[prost(uint64, tag = "5")]
     pub index_bytes: u64,
 }
+/// Which entries a compacted stream keeps for each value of its key field. Entries without that field stay.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Compaction {
+    /// How many of its last entries each key keeps, at most 10,000. Absent: 1.
+    #[prost(uint64, optional, tag = "1")]
+    pub keep: ::core::option::Option<u64>,
+    /// Which entries mark their keys as deleted. This needs a `keep` of 1. Absent: every key stays.
+    #[prost(message, optional, tag = "2")]
+    pub tombstone: ::core::option::Option<Tombstone>,
+}
+/// Describes the entries that mark their keys as deleted. Such an entry disappears after its lifetime, and with it the
+/// key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Tombstone {
+    /// The name of a field other than the key field, 1 to 1,024 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub field: ::prost::bytes::Bytes,
+    /// The value that this field has in a tombstone, at most 1,024 bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    /// How long a tombstone stays after the earlier entries of its key were deleted. A reader without a group must reach
+    /// the end of the stream within this time. Absent: one day.
+    #[prost(uint64, optional, tag = "3")]
+    pub lifetime_ms: ::core::option::Option<u64>,
+}
+/// Request of StreamService.SetCompaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCompactionRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// It replaces all earlier settings. Absent: the stream keeps all entries from now on.
+    #[prost(message, optional, tag = "2")]
+    pub compaction: ::core::option::Option<Compaction>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of StreamService.SetCompaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCompactionResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// Request of StreamService.GetCompaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCompactionRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of StreamService.GetCompaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCompactionResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// Absent: the stream is not compacted.
+    #[prost(message, optional, tag = "2")]
+    pub compaction: ::core::option::Option<Compaction>,
+    /// Up to this id, no key has more entries than it keeps. 0-0 at first.
+    #[prost(message, optional, tag = "3")]
+    pub cleaned_id: ::core::option::Option<EntryId>,
+    /// The number of entries that compaction has deleted since it was turned on.
+    #[prost(uint64, tag = "4")]
+    pub deleted: u64,
+    /// The group that must finish entries before compaction can get further. Absent: there is none.
+    #[prost(string, optional, tag = "5")]
+    pub waits_for_group: ::core::option::Option<::prost::alloc::string::String>,
+}
 /// Request of StreamService.RecordIdempotency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordIdempotencyRequest {
@@ -2164,7 +2241,8 @@ pub mod stream_service_client {
         }
         /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
         /// call.
-        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries, or is
+        /// compacted by another field.
         pub async fn set_key_field(
             &mut self,
             request: impl tonic::IntoRequest<super::SetKeyFieldRequest>,
@@ -2213,6 +2291,60 @@ pub mod stream_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "GetKeyField"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
+        /// server deletes the others after the call, once all groups have finished them.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
+        /// the defaults.
+        pub async fn set_compaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCompactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/SetCompaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "SetCompaction"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
+        /// Errors: STREAM_NOT_FOUND.
+        pub async fn get_compaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCompactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/GetCompaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "GetCompaction"));
             self.inner.unary(req, path, codec).await
         }
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
@@ -2442,7 +2574,8 @@ pub mod stream_service_server {
         >;
         /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
         /// call.
-        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries, or is
+        /// compacted by another field.
         async fn set_key_field(
             &self,
             request: tonic::Request<super::SetKeyFieldRequest>,
@@ -2457,6 +2590,26 @@ pub mod stream_service_server {
             request: tonic::Request<super::GetKeyFieldRequest>,
         ) -> std::result::Result<
             tonic::Response<super::GetKeyFieldResponse>,
+            tonic::Status,
+        >;
+        /// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
+        /// server deletes the others after the call, once all groups have finished them.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
+        /// the defaults.
+        async fn set_compaction(
+            &self,
+            request: tonic::Request<super::SetCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCompactionResponse>,
+            tonic::Status,
+        >;
+        /// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
+        /// Errors: STREAM_NOT_FOUND.
+        async fn get_compaction(
+            &self,
+            request: tonic::Request<super::GetCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCompactionResponse>,
             tonic::Status,
         >;
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
@@ -3236,6 +3389,96 @@ pub mod stream_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetKeyFieldSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/SetCompaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCompactionSvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::SetCompactionRequest>
+                    for SetCompactionSvc<T> {
+                        type Response = super::SetCompactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCompactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::set_compaction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetCompactionSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/GetCompaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCompactionSvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::GetCompactionRequest>
+                    for GetCompactionSvc<T> {
+                        type Response = super::GetCompactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCompactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::get_compaction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCompactionSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11059,6 +11302,8 @@ pub enum Finding {
     FieldMissing = 26,
     /// The stream is far beyond its retention, because the group has not finished the oldest entries.
     HoldsRetention = 27,
+    /// Most of a compacted stream cannot be cleaned, because the group has not finished it.
+    HoldsCompaction = 28,
 }
 impl Finding {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -11095,6 +11340,7 @@ impl Finding {
             Self::FilterMatchesNothing => "FINDING_FILTER_MATCHES_NOTHING",
             Self::FieldMissing => "FINDING_FIELD_MISSING",
             Self::HoldsRetention => "FINDING_HOLDS_RETENTION",
+            Self::HoldsCompaction => "FINDING_HOLDS_COMPACTION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11128,6 +11374,7 @@ impl Finding {
             "FINDING_FILTER_MATCHES_NOTHING" => Some(Self::FilterMatchesNothing),
             "FINDING_FIELD_MISSING" => Some(Self::FieldMissing),
             "FINDING_HOLDS_RETENTION" => Some(Self::HoldsRetention),
+            "FINDING_HOLDS_COMPACTION" => Some(Self::HoldsCompaction),
             _ => None,
         }
     }

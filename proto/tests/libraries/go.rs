@@ -3,7 +3,7 @@
 use super::model::{Field, Kind, Model, Presence, pascal_case, wrap};
 
 /// Pairs of message and struct.
-const STRUCTS: [(&str, &str); 12] = [
+const STRUCTS: [(&str, &str); 15] = [
     ("Policy", "Policy"),
     ("Backoff", "Backoff"),
     ("CircuitBreaker", "CircuitBreaker"),
@@ -14,6 +14,9 @@ const STRUCTS: [(&str, &str); 12] = [
     ("ConfigureStreamRequest", "StreamChanges"),
     ("Capacity", "Capacity"),
     ("GetCapacityResponse", "CapacityInfo"),
+    ("Tombstone", "Tombstone"),
+    ("Compaction", "Compaction"),
+    ("GetCompactionResponse", "CompactionInfo"),
     ("OffloadLimits", "OffloadLimits"),
     ("Defaults", "Defaults"),
 ];

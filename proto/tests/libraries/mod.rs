@@ -55,12 +55,14 @@ fn each_setting_is_optional() {
     // Each message with the highest number of the fields that it has always required.
     let messages = [
         ("Capacity", 0),
+        ("Compaction", 0),
         ("ConfigureStreamRequest", 2),
         ("Defaults", 0),
         ("OffloadLimits", 0),
         ("Policy", 0),
         ("Retention", 5),
         ("StreamConfig", 2),
+        ("Tombstone", 2),
     ];
     for (name, last_required) in messages {
         for field in model.message(name).fields {

@@ -3,7 +3,8 @@
 use super::model::{Field, Kind, Message, Model, Presence, wrap};
 
 /// The messages in their fields get classes, too.
-const ROOTS: [&str; 5] = ["Capacity", "GetPolicyResponse", "StreamConfig", "ConfigureStreamRequest", "Defaults"];
+const ROOTS: [&str; 6] =
+    ["Capacity", "GetPolicyResponse", "StreamConfig", "ConfigureStreamRequest", "Defaults", "GetCompactionResponse"];
 /// The messages whose classes are handwritten.
 const HANDWRITTEN: [&str; 2] = ["EntryId", "FieldCondition"];
 /// The released classes that take positional arguments.
@@ -60,6 +61,7 @@ fn class_name(message: &str) -> &str {
     match message {
         "ConfigureStreamRequest" => "StreamChanges",
         "FieldCondition" => "Condition",
+        "GetCompactionResponse" => "CompactionInfo",
         "GetPolicyResponse" => "PolicyInfo",
         "StreamConfig" => "StreamSettings",
         other => other,

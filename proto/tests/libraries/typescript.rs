@@ -3,13 +3,16 @@
 use super::model::{Kind, Model, Presence, pascal_case, wrap};
 
 /// Pairs of message and interface. Other messages in their fields become types without a name.
-const INTERFACES: [(&str, &str); 8] = [
+const INTERFACES: [(&str, &str); 11] = [
     ("Capacity", "Capacity"),
     ("Policy", "Policy"),
     ("GetPolicyResponse", "PolicyInfo"),
     ("Retention", "Retention"),
     ("StreamConfig", "StreamSettings"),
     ("ConfigureStreamRequest", "StreamChanges"),
+    ("Tombstone", "Tombstone"),
+    ("Compaction", "Compaction"),
+    ("GetCompactionResponse", "CompactionInfo"),
     ("OffloadLimits", "OffloadLimits"),
     ("Defaults", "Defaults"),
 ];

@@ -88,8 +88,10 @@ async fn report_key_field(key: &Key<'_, '_>) -> Result<()> {
     let mut items = info.element().items()?;
     while let (Some(name), Some(value)) = (items.next(), items.next()) {
         if name.bytes()? == b"field" && !value.is_null() {
-            return key
-                .report(Finding::NotCopied, "the key field, so the target has no histories or conditions by key");
+            return key.report(
+                Finding::NotCopied,
+                "the key field, so the target has no histories, conditions or compaction by key",
+            );
         }
     }
     Ok(())

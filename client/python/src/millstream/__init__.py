@@ -108,6 +108,9 @@ from ._types import (
     StreamChanges,
     OffloadLimits,
     Defaults,
+    Tombstone,
+    Compaction,
+    CompactionInfo,
     References,
 )
 
@@ -123,5 +126,8 @@ __all__ += [
     "StreamChanges",
     "OffloadLimits",
     "Defaults",
+    "Tombstone",
+    "Compaction",
+    "CompactionInfo",
     "References",
 ]

@@ -117,6 +117,8 @@ class Client:
     cancel = _blocking(AsyncClient.cancel)
     set_key_field = _blocking(AsyncClient.set_key_field)
     get_key_field = _blocking(AsyncClient.get_key_field)
+    set_compaction = _blocking(AsyncClient.set_compaction)
+    get_compaction = _blocking(AsyncClient.get_compaction)
     history = _blocking(AsyncClient.history)
     erase_key = _blocking(AsyncClient.erase_key)
     commit = _blocking(AsyncClient.commit)

@@ -1,4 +1,4 @@
-"""The calls for event sourcing: the key field of a stream, batches, and the values of views."""
+"""The calls for event sourcing: the key field of a stream and its compaction, batches, and the values of views."""
 
 from collections.abc import Iterable
 
@@ -7,7 +7,7 @@ from ._base import ClientBase
 from ._batch import Batch, from_result, to_names
 from ._errors import encoding, invalid
 from ._fields import named_value
-from ._types import Entry, EntryId, Value
+from ._types import Compaction, CompactionInfo, Entry, EntryId, Value
 from .v1 import batch_service_pb2 as batches
 from .v1 import stream_service_pb2 as streams
 from .v1 import value_service_pb2 as values
@@ -28,6 +28,24 @@ class EventSourcingCalls(ClientBase):
         with encoding(stream=stream):
             request = streams.GetKeyFieldRequest(stream=stream)
         return convert.from_bytes((await self.call(request, streams.GetKeyFieldResponse)).key_field) or None
+
+    async def set_compaction(self, stream: str, compaction: Compaction | None) -> None:
+        """Makes a stream with a key field keep only the last entries of each key. None keeps all entries from now on.
+
+        The server deletes the others after the call, once all groups have finished them.
+        """
+        with encoding("compaction", stream=stream):
+            request = streams.SetCompactionRequest(stream=stream)
+            if compaction is not None:
+                settings = convert.to_arguments(streams.Compaction.DESCRIPTOR.fields, compaction)
+                request.compaction.CopyFrom(streams.Compaction(**settings))
+        await self.call(request, streams.SetCompactionResponse)
+
+    async def get_compaction(self, stream: str) -> CompactionInfo:
+        """Returns the compaction of a stream, and how far it has come. Raises NotFoundError for a missing stream."""
+        with encoding(stream=stream):
+            request = streams.GetCompactionRequest(stream=stream)
+        return CompactionInfo(**convert.from_message(await self.call(request, streams.GetCompactionResponse)))
 
     async def history(
         self, stream: str, key: Value, *, after: EntryId | str | None = None, count: int | None = None, reverse: bool = False

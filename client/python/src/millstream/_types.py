@@ -551,3 +551,41 @@ class Defaults:
     key_field: str | bytes | None = None
     """The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Returned as text if it is
     UTF-8."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tombstone:
+    """Describes the entries that mark their keys as deleted. Such an entry disappears after its lifetime, and with it
+    the key."""
+
+    field: str | bytes
+    """The name of a field other than the key field, 1 to 1,024 bytes. Returned as text if it is UTF-8."""
+    value: str | bytes
+    """The value that this field has in a tombstone, at most 1,024 bytes. Returned as text if it is UTF-8."""
+    lifetime: float | None = None
+    """How long a tombstone stays after the earlier entries of its key were deleted. A reader without a group must reach
+    the end of the stream within this time. None: one day. In seconds."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Compaction:
+    """Which entries a compacted stream keeps for each value of its key field. Entries without that field stay."""
+
+    keep: int | None = None
+    """How many of its last entries each key keeps, at most 10,000. None: 1."""
+    tombstone: Tombstone | None = None
+    """Which entries mark their keys as deleted. This needs a `keep` of 1. None: every key stays."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CompactionInfo:
+    """The result of `get_compaction`."""
+
+    compaction: Compaction | None = None
+    """None: the stream is not compacted."""
+    cleaned_id: EntryId | str | None = None
+    """Up to this id, no key has more entries than it keeps. 0-0 at first. Returned as an EntryId."""
+    deleted: int
+    """The number of entries that compaction has deleted since it was turned on."""
+    waits_for_group: str | None = None
+    """The group that must finish entries before compaction can get further. None: there is none."""

@@ -79,6 +79,11 @@ impl Importer<'_> {
         if earlier.state().key_field_info(&key).is_ok_and(|info| info.field.is_some()) {
             notes.push("the copy also has the keys that were erased after that time; erase them again".to_owned());
         }
+        if earlier.state().key_field_info(&key).is_ok_and(|info| info.compaction.is_some()) {
+            notes.push(
+                "the stream was compacted, and the copy is not; turn that on with `millstream compact`".to_owned(),
+            );
+        }
         if key != *target && copy.has_policies() {
             notes.push("the policies of the copy have no lease and no dead-letter stream".to_owned());
         }

@@ -73,6 +73,7 @@ impl Admin {
                 filter,
                 fields,
                 self.explain_held_retention(&facts.report),
+                self.explain_held_cleaner(&facts.report),
                 self.explain_skipped_ticks(caller, &facts.report),
             ];
             let explanation = group::explain(&facts, warnings.into_iter().flatten());

@@ -48,9 +48,10 @@ fn with_long_delivery(explanation: Explanation, InFlight { id, consumer, held_ms
 fn with_warning(explanation: Explanation, warning: Explanation) -> Explanation {
     let is_warning_first = match explanation.finding {
         Finding::UpToDate => true,
-        Finding::CatchingUp | Finding::Behind => {
-            !matches!(warning.finding, Finding::FilterMatchesNothing | Finding::FieldMissing | Finding::HoldsRetention)
-        }
+        Finding::CatchingUp | Finding::Behind => !matches!(
+            warning.finding,
+            Finding::FilterMatchesNothing | Finding::FieldMissing | Finding::HoldsRetention | Finding::HoldsCompaction
+        ),
         _ => false,
     };
     let (consumer, related_id) = (explanation.consumer.clone(), explanation.related_id);

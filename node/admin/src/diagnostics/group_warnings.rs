@@ -1,5 +1,5 @@
-//! Warns of a group that holds its stream far beyond the retention, or makes a schedule skip ticks, and of a policy whose fields the entries
-//! lack.
+//! Warns of a group that holds its stream far beyond the retention, holds its compaction up, or makes a schedule skip ticks, and of a
+//! policy whose fields the entries lack.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,10 +26,17 @@ const READING_TIME: Duration = Duration::from_millis(300);
 
 const FREE_RETENTION: &str = "Start its workers, or delete the group if it is abandoned. To give up such entries, set the retention with \
                               --references keep.";
+const FREE_CLEANER: &str = "Start its workers, or delete the group if it is abandoned.";
 const CHECK_FIELD: &str = "Correct the name in the policy, or add the field to the entries.";
 const FINISH_TICK: &str = "Check the worker that has the schedule's last entry. A lease in the policy delivers that again if the worker is gone.";
 /// A single skipped tick is what the option is for.
 const SKIPPED_TICKS_MIN: u64 = 2;
+
+fn holding_warning(GroupReport { stream, group, lag, pending, .. }: GroupReport, effect: &str) -> (StreamName, String) {
+    let unfinished = counted(lag.saturating_add(pending), "unfinished entry", "unfinished entries");
+    let group = quoted(group.as_bytes());
+    (stream, format!("the group {group} {effect}, with {unfinished}; start its workers, or delete the group"))
+}
 
 impl Admin {
     /// The warnings for the health of the cluster, about the streams that the caller may read. They may be some seconds old.
@@ -49,17 +56,16 @@ impl Admin {
         let (state, now_ms) = (self.replica.with_state(State::clone_keys), self.now_ms());
         let search = move || Ok(state.doubtful_groups(EXAMINED_MAX, now_ms));
         // That fails only while the node stops.
-        let DoubtfulGroups { holding, with_fields, mut work } =
+        let DoubtfulGroups { holding, holding_cleaner, with_fields, mut work } =
             self.replica.world().blocking(search).await.unwrap_or_default();
         let mut warnings = Vec::new();
-        for GroupReport { stream, group, lag, pending, .. } in holding {
-            let text = format!(
-                "the group {} holds the stream {} far beyond its retention, with {}; start its workers, or delete the group",
-                quoted(group.as_bytes()),
-                quoted(stream.as_bytes()),
-                counted(lag.saturating_add(pending), "unfinished entry", "unfinished entries")
-            );
-            warnings.push((stream, text));
+        for report in holding {
+            let name = quoted(report.stream.as_bytes());
+            warnings.push(holding_warning(report, &format!("holds the stream {name} far beyond its retention")));
+        }
+        for report in holding_cleaner {
+            let name = quoted(report.stream.as_bytes());
+            warnings.push(holding_warning(report, &format!("holds up the compaction of the stream {name}")));
         }
         let deadline = Instant::now() + READING_TIME;
         for (stream, group, policy) in with_fields {
@@ -86,6 +92,12 @@ impl Admin {
             "The stream is far beyond its retention, which spares the entries that this group has not finished.";
         let holds = self.replica.with_state(|state| state.holds_retention(group));
         holds.then(|| Explanation::new(Finding::HoldsRetention, sentence, FREE_RETENTION))
+    }
+
+    pub(super) fn explain_held_cleaner(&self, group: &GroupReport) -> Option<Explanation> {
+        let sentence = "The stream cannot be compacted further until this group has finished its entries.";
+        let holds = self.replica.with_state(|state| state.holds_cleaner(group));
+        holds.then(|| Explanation::new(Finding::HoldsCompaction, sentence, FREE_CLEANER))
     }
 
     /// It names schedules only if the caller may list them.

@@ -4,13 +4,13 @@ use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
     Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries,
     DeleteSchedule, EntryId, EraseKey, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, PauseSchedule,
-    Redrive, References, RunScheduled, SetGroupPosition, SetKeyField, SetPolicy, StreamName, TriggerSchedule, Trim,
-    TrimPolicy, TrimThreshold, age_ms,
+    Redrive, References, RunScheduled, SetCompaction, SetGroupPosition, SetKeyField, SetPolicy, StreamName,
+    TriggerSchedule, Trim, TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
 use super::letters::{Part, Selection};
-use super::{pending, policy, retention, schedules};
+use super::{compaction, pending, policy, retention, schedules};
 use crate::failure::{Failure, Result, if_permitted, sentence};
 use crate::filters::key_of;
 use crate::pages::heads::policy_info;
@@ -43,6 +43,9 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
         Action::KeyField => {
             SetKeyField { stream: parameters.stream()?, field: values.text("field").into(), create_stream: false }
                 .into()
+        }
+        Action::Compaction => {
+            SetCompaction { stream: parameters.stream()?, compaction: compaction::parse(values)? }.into()
         }
         Action::Erase => {
             let key = key_of(values).ok_or_else(|| Failure::invalid("Enter the key to erase."))?;

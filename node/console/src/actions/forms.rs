@@ -4,7 +4,7 @@ use millstream_streams::StreamName;
 
 use super::action::Action;
 use super::form::{Control, Form, PAIRS_MIN, choice, input};
-use super::{policy, retention, schedules};
+use super::{compaction, policy, retention, schedules};
 use crate::failure::{Failure, Result};
 use crate::pages::heads::policy_info;
 use crate::parameters::Parameters;
@@ -50,6 +50,21 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
                          conditional appends. Without a field, it refuses them for good.",
                 controls: vec![input("field", "Key field", "The name of a field, such as order", field)],
                 button: "Save the key field",
+                ..of_stream(parameters, "/stream")?
+            }
+        }
+        Action::Compaction => {
+            let stream = parameters.stream()?;
+            visit.admin.stream_for(&visit.caller, &stream)?;
+            let info = visit.admin.key_field_of(&stream).and_then(|info| info.compaction);
+            Form {
+                title: "Change the compaction",
+                effect: "The cluster deletes all but the last entries of each key for good, now and from now on, once all groups have \
+                         finished them. A tombstone is an entry that marks its key as deleted.",
+                controls: compaction::controls(info.as_ref().map(|info| &info.settings)),
+                needs_review: true,
+                button: "Save the compaction",
+                is_destructive: true,
                 ..of_stream(parameters, "/stream")?
             }
         }

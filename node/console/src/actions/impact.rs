@@ -4,7 +4,7 @@ use millstream_node_admin::Amount;
 use millstream_streams::limits::ERASED_ENTRIES_MAX;
 use millstream_streams::{
     Answer, Command, ConfigureStream, EntryId, EraseKey, GroupPosition, Query, RangeQuery, References, Retention,
-    SetGroupPosition, StreamName, Trim, TrimThreshold,
+    SetCompaction, SetGroupPosition, StreamName, Trim, TrimThreshold,
 };
 
 use super::action::Action;
@@ -54,7 +54,7 @@ pub(super) async fn add(visit: &Visit, action: Action, form: &mut Form) -> Resul
         Action::Append | Action::Pause | Action::Resume | Action::Policy | Action::KeyField => {}
         Action::Repeat | Action::PauseSchedule | Action::ResumeSchedule | Action::TriggerSchedule => {}
         Action::DeleteSchedule | Action::CancelJob => {}
-        Action::Erase | Action::Trim | Action::Retention | Action::Move => {}
+        Action::Erase | Action::Trim | Action::Retention | Action::Compaction | Action::Move => {}
     }
     Ok(())
 }
@@ -111,6 +111,14 @@ pub(super) async fn of_command(visit: &Visit, command: &Command) -> Result<Vec<S
                 "The key has {}.",
                 entries(if more { Amount::MoreThan(found) } else { Amount::Exactly(found) })
             )])
+        }
+        Command::SetCompaction(SetCompaction { compaction: None, .. }) => {
+            Ok(vec!["The stream keeps all entries from now on.".to_owned()])
+        }
+        Command::SetCompaction(SetCompaction { stream, compaction: Some(compaction) }) => {
+            let (info, _) = visit.admin.stream_for(&visit.caller, stream)?;
+            let (length, keep) = (entries(Amount::Exactly(info.length)), text::number(compaction.keep));
+            Ok(vec![format!("The stream has {length}. This deletes all but the last {keep} of each key.")])
         }
         Command::SetGroupPosition(command) => movement(visit, command).await,
         _ => Err(Failure::mismatched()),

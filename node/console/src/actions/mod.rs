@@ -4,10 +4,12 @@
 //!
 //! - [`forms`] has the text of each [`form`], and [`impact`] adds the number of entries that it affects.
 //! - [`commands`] converts a form, and [`outcome`] sums up the replies.
-//! - [`letters`] and [`pending`] find the entries for both sides, and [`policy`] and [`retention`] convert settings both ways.
+//! - [`letters`] and [`pending`] find the entries for both sides, and [`policy`], [`retention`] and [`compaction`] convert settings
+//!   both ways.
 
 mod action;
 mod commands;
+mod compaction;
 mod form;
 mod forms;
 mod impact;

@@ -47,7 +47,7 @@ impl Outcome {
             (_, Reply::ScheduleDeleted(deleted)) => deleted.existed.into(),
             (_, Reply::RecurringSet(_) | Reply::SchedulePaused(_) | Reply::ScheduleTriggered(_)) => 1,
             (_, Reply::GroupPaused(_) | Reply::PolicySet(_) | Reply::GroupPositionSet(_)) => 1,
-            (_, Reply::StreamConfigured(_) | Reply::KeyFieldSet(_)) => 1,
+            (_, Reply::StreamConfigured(_) | Reply::KeyFieldSet(_) | Reply::CompactionSet(_)) => 1,
             (_, Reply::KeyErased(done)) => {
                 self.is_partial |= done.more;
                 done.erased

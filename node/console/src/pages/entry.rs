@@ -85,6 +85,7 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
         | Finding::StreamFull
         | Finding::FieldMissing
         | Finding::HoldsRetention
+        | Finding::HoldsCompaction
         | Finding::FilterMatchesNothing => ("plain", "Unknown"),
     }
 }

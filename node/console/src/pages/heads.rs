@@ -4,11 +4,12 @@ use millstream_node_admin::Explanation;
 use millstream_proto::v1::Finding;
 use millstream_streams::redis::{CommandSpec, table};
 use millstream_streams::{
-    Answer, GroupHealth, GroupName, GroupReport, KeyFieldInfo, OffloadInfo, PolicyInfo, Query, RECENT_LOSS_MS,
-    StreamInfo, StreamName,
+    Answer, CompactionInfo, GroupHealth, GroupName, GroupReport, KeyFieldInfo, OffloadInfo, PolicyInfo, Query,
+    RECENT_LOSS_MS, StreamInfo, StreamName, Tombstone,
 };
 
 use crate::failure::{Failure, Result, if_permitted};
+use crate::position::exact_duration;
 use crate::visit::Visit;
 use crate::{links, retention, text};
 
@@ -28,6 +29,7 @@ pub(super) struct StreamHead {
     pub(super) may_trim: bool,
     pub(super) may_configure: bool,
     pub(super) may_set_key_field: bool,
+    pub(super) may_compact: bool,
     pub(super) may_erase: bool,
 }
 
@@ -50,6 +52,7 @@ impl StreamHead {
             may_trim: may(visit, const { table::named("xtrim") }, &name),
             may_configure: may(visit, const { table::named("xcfgset") }, &name),
             may_set_key_field: may(visit, const { table::named("xkeyfield") }, &name),
+            may_compact: may(visit, const { table::named("xcompact") }, &name),
             may_erase: may(visit, const { table::named("xerase") }, &name),
             name,
         })
@@ -57,6 +60,21 @@ impl StreamHead {
 
     pub(super) fn retention(&self) -> Option<String> {
         self.info.as_ref().map(|(info, _)| retention::describe(&info.config.retention))
+    }
+
+    pub(super) fn compaction_sentence(&self) -> Option<String> {
+        let CompactionInfo { settings, waits_for, .. } = self.key_field.as_ref()?.compaction.as_deref()?;
+        let mut sentences =
+            format!("Compaction keeps {} of each key.", text::counted(settings.keep, "entry", "entries"));
+        if let Some(Tombstone { field, value, lifetime_ms }) = &settings.tombstone {
+            let (field, value, lifetime) =
+                (text::line(field, 200), text::line(value, 200), exact_duration(*lifetime_ms));
+            sentences += &format!(" An entry with {field}={value} deletes its key after {lifetime}.");
+        }
+        if let Some(group) = waits_for {
+            sentences += &format!(" It waits for the group {}.", text::name(group));
+        }
+        Some(sentences)
     }
 
     pub(super) fn key_field_sentence(&self) -> Option<String> {
@@ -113,6 +131,7 @@ impl GroupHead {
             Some(Finding::FilterMatchesNothing) => ("warn", "Check the filter"),
             Some(Finding::FieldMissing) => ("warn", "Check the policy"),
             Some(Finding::HoldsRetention) => ("warn", "Holds the retention"),
+            Some(Finding::HoldsCompaction) => ("warn", "Holds up compaction"),
             _ => self.badge,
         };
         Self { badge, ..self }

@@ -38,6 +38,7 @@ class Finding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     FINDING_FILTER_MATCHES_NOTHING: _ClassVar[Finding]
     FINDING_FIELD_MISSING: _ClassVar[Finding]
     FINDING_HOLDS_RETENTION: _ClassVar[Finding]
+    FINDING_HOLDS_COMPACTION: _ClassVar[Finding]
 
 class GroupHealth(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -75,6 +76,7 @@ FINDING_STREAM_FULL: Finding
 FINDING_FILTER_MATCHES_NOTHING: Finding
 FINDING_FIELD_MISSING: Finding
 FINDING_HOLDS_RETENTION: Finding
+FINDING_HOLDS_COMPACTION: Finding
 GROUP_HEALTH_UNSPECIFIED: GroupHealth
 GROUP_HEALTH_OK: GroupHealth
 GROUP_HEALTH_DEAD_LETTERS: GroupHealth

@@ -516,6 +516,64 @@ class GetKeyFieldResponse(_message.Message):
     index_bytes: int
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., key_field: _Optional[bytes] = ..., indexed: _Optional[int] = ..., length: _Optional[int] = ..., index_bytes: _Optional[int] = ...) -> None: ...
 
+class Compaction(_message.Message):
+    __slots__ = ("keep", "tombstone")
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    TOMBSTONE_FIELD_NUMBER: _ClassVar[int]
+    keep: int
+    tombstone: Tombstone
+    def __init__(self, keep: _Optional[int] = ..., tombstone: _Optional[_Union[Tombstone, _Mapping]] = ...) -> None: ...
+
+class Tombstone(_message.Message):
+    __slots__ = ("field", "value", "lifetime_ms")
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    LIFETIME_MS_FIELD_NUMBER: _ClassVar[int]
+    field: bytes
+    value: bytes
+    lifetime_ms: int
+    def __init__(self, field: _Optional[bytes] = ..., value: _Optional[bytes] = ..., lifetime_ms: _Optional[int] = ...) -> None: ...
+
+class SetCompactionRequest(_message.Message):
+    __slots__ = ("stream", "compaction", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    COMPACTION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    compaction: Compaction
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., compaction: _Optional[_Union[Compaction, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SetCompactionResponse(_message.Message):
+    __slots__ = ("header", "receipt")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
+
+class GetCompactionRequest(_message.Message):
+    __slots__ = ("stream", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class GetCompactionResponse(_message.Message):
+    __slots__ = ("header", "compaction", "cleaned_id", "deleted", "waits_for_group")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    COMPACTION_FIELD_NUMBER: _ClassVar[int]
+    CLEANED_ID_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_GROUP_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    compaction: Compaction
+    cleaned_id: _common_pb2.EntryId
+    deleted: int
+    waits_for_group: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., compaction: _Optional[_Union[Compaction, _Mapping]] = ..., cleaned_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., deleted: _Optional[int] = ..., waits_for_group: _Optional[str] = ...) -> None: ...
+
 class RecordIdempotencyRequest(_message.Message):
     __slots__ = ("stream", "producer_id", "key", "id", "request")
     STREAM_FIELD_NUMBER: _ClassVar[int]
