@@ -59,6 +59,7 @@ def streams(cli: Recorder) -> None:
         "key-field events order",
         "append events order=7 --key-last-id=0",
         "range events --key=7",
+        "compact events --keep=1 --tombstone=deleted=true --yes",
         "erase events 7 --yes",
         "key-field events --off",
         "deletions finalize",

@@ -15,6 +15,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "configure",
             "capacity",
             "key-field",
+            "compact",
             "offload",
             "defaults",
             "set-last-id",

@@ -48,9 +48,9 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, deletions, dev,
-    explain, history, key_field, migrate, offload, operation, policy, profile, queue, quota, read, recover, report,
-    schedule, streams, top, users,
+    archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, compact, consume, defaults, deletions,
+    dev, explain, history, key_field, migrate, offload, operation, policy, profile, queue, quota, read, recover,
+    report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -132,6 +132,7 @@ enum Verb {
     Offload(offload::Offload),
     Capacity(capacity::CapacityVerb),
     KeyField(key_field::KeyField),
+    Compact(compact::Compact),
     Erase(key_field::Erase),
     /// Removes deleted data from the files of the nodes
     #[command(subcommand)]
@@ -261,6 +262,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Recover(verb) => verb.run(&client, &mut out).await,
             Verb::Offload(verb) => verb.run(&client, &mut out).await,
             Verb::Capacity(verb) => verb.run(&client, &mut out).await,
+            Verb::Compact(verb) => verb.run(&client, &mut out).await,
             Verb::KeyField(verb) => verb.run(&client, &mut out).await,
             Verb::Erase(verb) => verb.run(&client, &mut out).await,
             Verb::Deletions(verb) => verb.run(&client, &mut out).await,

@@ -11,6 +11,7 @@ pub(crate) mod bug_report;
 pub(crate) mod capacity;
 pub(crate) mod certs;
 pub(crate) mod cluster;
+pub(crate) mod compact;
 pub(crate) mod consume;
 pub(crate) mod defaults;
 pub(crate) mod deletions;
