@@ -149,6 +149,8 @@ table! {
     // Key fields.
     KeyConditionAcceptsOlderId: ConditionsAreLinearizable, ["conditional_appends_race"];
     DeletedEntryStaysIndexed: OutcomesMatchModel, ["conditional_appends_race"];
+    CleanerDeletesLastEntry: ConditionsAreLinearizable, ["conditional_appends_race"];
+    CleanerIgnoresGroups: OutcomesMatchModel, ["conditional_appends_race"];
 
     // Values, expiry, blocking pops and scripts.
     ScriptsAheadChooseEarly: TransfersAreAtomic, ["scripts_run_ahead_under_faults"];

@@ -1,4 +1,5 @@
-//! [Racing conditional appends](crate::workload::aggregates) under partitions, and deletions that become final while nodes crash.
+//! [Racing conditional appends](crate::workload::aggregates) and compaction under partitions, and deletions that become final while nodes
+//! crash.
 
 use std::collections::BTreeSet;
 

@@ -103,8 +103,9 @@ pub(super) fn is_about_jobs(command: &Command) -> bool {
 
 /// Returns true for a command on the streams of the projection or of the aggregates. Their entries are not unique.
 pub(super) fn has_repeated_entries(command: &Command) -> bool {
-    let is_such =
-        |key: &&StreamName| key.as_str().starts_with(projection::PREFIX) || key.as_str() == aggregates::STREAM;
+    let is_such = |key: &&StreamName| {
+        key.as_str().starts_with(projection::PREFIX) || [aggregates::STREAM, aggregates::TABLE].contains(&key.as_str())
+    };
     command.operations().all(|it| it.keys().iter().any(is_such))
 }
 

@@ -1,6 +1,8 @@
 //! Clients that race to append events to a few keys of one stream, each on condition of the key's last id.
 //!
 //! They also delete and erase the entries of other keys. The model checks those from the log.
+//!
+//! A second stream is compacted, and has a group. Its keys get conditional appends too, so no key may lose its last entry.
 
 use std::time::Duration;
 
@@ -13,7 +15,8 @@ use crate::history::aggregates::{AggregateCall, AggregateResult};
 use crate::history::{Id, Outcome};
 
 pub const STREAM: &str = "aggregates";
-/// The keys whose entries stay are the numbers below this.
+pub const TABLE: &str = "aggregates-table";
+/// The keys whose entries stay are the numbers below this. Those of the table are the next ones.
 const KEYS: u64 = 3;
 /// The keys whose entries are deleted.
 const SHORT_LIVED_KEYS: u64 = 5;
@@ -32,13 +35,21 @@ pub(super) async fn run(workload: Workload, number: u64) {
     let resp = RespClient::new(net.clone(), resp_addresses, rng.fork("resp"), DEADLINE, marks.clone());
     let mut client = Client { workload, resp, rng };
     // The stream has an entry first, so that it must be indexed.
-    for request in [format!("XADD {STREAM} * key short-0"), format!("XKEYFIELD {STREAM} key")] {
+    let requests = [
+        format!("XADD {STREAM} * key short-0"),
+        format!("XKEYFIELD {STREAM} key"),
+        format!("XKEYFIELD {TABLE} key MKSTREAM"),
+        format!("XCOMPACT {TABLE} KEEP 1 TOMBSTONE deleted yes LIFETIME 500"),
+        format!("XGROUP QUEUE {TABLE} readers LEASE 2000"),
+    ];
+    for request in requests {
         while client.send(&request).await.is_err() {
             sleep(RETRY_PAUSE).await;
         }
     }
     while client.workload.stage() == Stage::Work {
         client.append_event().await;
+        client.change_table().await;
         client.delete_event().await;
         sleep(Duration::from_millis(client.rng.below(40))).await;
     }
@@ -101,19 +112,45 @@ impl Client {
 
     async fn append_event(&mut self) -> Option<Id> {
         let key = self.rng.below(KEYS);
-        let last_id = if self.rng.one_in(10) {
-            self.read_history(key).await?
-        } else {
-            let last_id = |events: Vec<(Id, Id)>| AggregateResult::LastId(events.first().map_or(Id::MIN, |it| it.0));
-            let request = format!("XHISTORY {STREAM} {key} REV COUNT 1");
-            self.call((key, None), &request, |reply| events(&reply.ok()?).map(last_id)).await?
-        };
-        let request = format!("XADD {STREAM} IFKEYLAST {last_id} * key {key} previous {last_id}");
+        let last_id =
+            if self.rng.one_in(10) { self.read_history(key).await? } else { self.read_last_id(STREAM, key).await? };
+        self.append_after(STREAM, key, last_id).await
+    }
+
+    async fn read_last_id(&mut self, stream: &str, key: u64) -> Option<Id> {
+        let last_id = |events: Vec<(Id, Id)>| AggregateResult::LastId(events.first().map_or(Id::MIN, |it| it.0));
+        let request = format!("XHISTORY {stream} {key} REV COUNT 1");
+        self.call((key, None), &request, |reply| events(&reply.ok()?).map(last_id)).await
+    }
+
+    async fn append_after(&mut self, stream: &str, key: u64, last_id: Id) -> Option<Id> {
+        let request = format!("XADD {stream} IFKEYLAST {last_id} * key {key} previous {last_id}");
         let parse = |reply| match reply {
             Ok(reply) => id_of(&reply).map(AggregateResult::Appended),
             Err(outcome) => conflict(&outcome).map(AggregateResult::LastId),
         };
         self.call((key, Some(last_id)), &request, parse).await
+    }
+
+    /// Updates or deletes a key of the table, or lets its group read. The group leaves some entries pending until their lease ends.
+    async fn change_table(&mut self) -> Option<()> {
+        match self.rng.below(4) {
+            0 => {
+                let key = KEYS + self.rng.below(4 * KEYS);
+                let last_id = self.read_last_id(TABLE, key).await?;
+                self.append_after(TABLE, key, last_id).await?;
+            }
+            1 => {
+                let (key, deleted) =
+                    (self.rng.below(4 * SHORT_LIVED_KEYS), if self.rng.one_in(2) { "yes" } else { "no" });
+                self.send(&format!("XADD {TABLE} * key short-{key} deleted {deleted}")).await.ok()?;
+            }
+            _ => {
+                let options = if self.rng.one_in(8) { "COUNT 1" } else { "COUNT 5 NOACK" };
+                self.send(&format!("XREADGROUP GROUP readers reader {options} STREAMS {TABLE} >")).await.ok()?;
+            }
+        }
+        Some(())
     }
 
     /// Appends the first entry of a key. If the key has entries, it deletes the last one or all.
