@@ -50,16 +50,6 @@ rows=()
 
 load() { timeout 3600 "$generator" "keys-$1" "$leader" "${@:2}" </dev/null; }
 
-# Waits until the servers have used less than a tenth of a core for a second, so that deferred work counts. At most a minute.
-await_idle() {
-  local before waited
-  for ((waited = 0; waited < 60; waited++)); do
-    before=$(cpu_micros "${SERVERS_PIDS[@]}")
-    sleep 1
-    (($(cpu_micros "${SERVERS_PIDS[@]}") - before >= 100000)) || return 0
-  done
-}
-
 # Adds a round to the measurement $1. The other arguments are LOAD STREAM KEYS FIRST COUNT.
 measure() {
   local before line
@@ -74,8 +64,7 @@ measure() {
 micros() { grouped "$(median "${cpu[$1]}")" "${2:-0}"; }
 ratio() { grouped "$(median "${cpu[$1]}") / $(median "${cpu[$2]}")" 2; }
 longest() { for name; do xargs -n 1 <<<"${waits[$name]}"; done | sort -n | tail -n 1; }
-# Prints the anonymous memory of the leader in bytes.
-memory() { awk '/^RssAnon/ { printf "%.0f", $2 * 1024 }' "/proc/$leader_pid/status"; }
+memory() { anonymous_memory "$leader_pid"; }
 
 start_millstream() {
   local index
@@ -95,7 +84,7 @@ measure_millstream() {
   servers_stop && start_millstream
   memory_before=$(memory)
   measure index index large "$keys" 0 $((keys * 10))
-  index_bytes=$(redis-cli -h "$SERVERS_HOST" -p "${leader##*:}" xinfo keyfield large | tail -n 1)
+  index_bytes=$(redis-cli -h "$SERVERS_HOST" -p "${leader##*:}" xinfo keyfield large | sed -n '/^index-bytes$/{n;p}')
   servers_stop && start_millstream
   rows+=("memory of the index, bytes per entry|$(grouped "($(memory) - $memory_before) / $keys / 10" 1)")
   rows+=("size of the index, bytes per entry|$(grouped "$index_bytes / $keys / 10" 1)")

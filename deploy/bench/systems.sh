@@ -168,3 +168,16 @@ remove_system() {
   rm -rf "${SERVERS_DIR:?}"/*
   await_quiet_disk
 }
+
+# Waits until the servers have used less than a tenth of a core for a second, so that deferred work counts. At most a minute.
+await_idle() {
+  local before waited
+  for ((waited = 0; waited < 60; waited++)); do
+    before=$(cpu_micros "${SERVERS_PIDS[@]}")
+    sleep 1
+    (($(cpu_micros "${SERVERS_PIDS[@]}") - before >= 100000)) || return 0
+  done
+}
+
+# Prints the anonymous memory of the process $1 in bytes.
+anonymous_memory() { awk '/^RssAnon/ { printf "%.0f", $2 * 1024 }' "/proc/$1/status"; }

@@ -99,7 +99,7 @@ impl Client<'_> {
 }
 
 /// Appends to another stream every 20 ms, and never ends without an error. `longest` gets the longest wait.
-async fn watch(address: &str, longest: &Cell<Duration>) -> Result<()> {
+pub(crate) async fn watch(address: &str, longest: &Cell<Duration>) -> Result<()> {
     let mut connection = Connection::open(address).await?;
     loop {
         let started = Instant::now();

@@ -7,7 +7,7 @@
 //!
 //! `millstream-bench-load nats-create HOST:PORT` creates the stream of the load `nats`, and prints the name of its leader.
 //! `replay-fill` and `replay` take the same argument: they write a stream of 500 MB, and read it once. The loads that begin
-//! with `keys-` are those of [`keys::run`].
+//! with `keys-` are those of [`keys::run`], and those with `table-` those of [`table::run`].
 //!
 //! Millstream's gRPC loads are in `millstream bench`, which measures the client library with its sessions and retries. This
 //! program sends prepared bytes instead.
@@ -21,6 +21,7 @@ mod random;
 mod replay;
 mod resp;
 mod storage;
+mod table;
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -99,6 +100,9 @@ fn run(args: &[String]) -> Result<String> {
         "replay" => return local.block_on(&runtime, replay::read(address)),
         _ if let Some(load) = load.strip_prefix("keys-") => {
             return local.block_on(&runtime, keys::run(load, address, rest));
+        }
+        _ if let Some(load) = load.strip_prefix("table-") => {
+            return local.block_on(&runtime, table::run(load, address, rest));
         }
         _ => {}
     }

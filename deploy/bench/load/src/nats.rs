@@ -1,6 +1,7 @@
-//! NATS JetStream: a message with acknowledgement, on a stream with three replicas; and the messages of one subject.
+//! NATS JetStream: a message with acknowledgement, on a stream with three replicas; the messages of one subject; and a table of subjects.
 
-use std::time::Duration;
+use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -91,22 +92,64 @@ pub(crate) async fn create_stream(address: &str) -> Result<String> {
 pub(crate) async fn fill_subjects(address: &str, stream: &str, keys: u64) -> Result<()> {
     const PIPELINE: u64 = 1_000;
     let (mut connection, mut random) = (Publish::connect(address, 0).await?, Random(0));
-    let config = format!(r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","allow_direct":true}}"#);
-    connection.request = connection.message(&format!("$JS.API.STREAM.CREATE.{stream}"), config.as_bytes());
-    connection.call().await?;
+    connection.create_stream(stream, r#""allow_direct":true"#).await?;
     for first in (1..=keys * HISTORY).step_by(PIPELINE as usize) {
         let ids = first..(first + PIPELINE).min(keys * HISTORY + 1);
         let publish =
             |id: u64| connection.message(&format!("{stream}.{}", key(id % keys)), event(&mut random).as_bytes());
         let messages: Vec<_> = ids.map(publish).collect();
-        connection.stream.get_mut().write_all(&messages.concat()).await?;
-        // The further calls only read their answers.
-        connection.request.clear();
-        for _ in messages {
-            connection.call().await?;
-        }
+        connection.call_all(&messages).await?;
     }
     Ok(())
+}
+
+impl Publish {
+    async fn create_stream(&mut self, stream: &str, options: &str) -> Result<()> {
+        let config = format!(r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file",{options}}}"#);
+        self.request = self.message(&format!("$JS.API.STREAM.CREATE.{stream}"), config.as_bytes());
+        self.call().await
+    }
+
+    /// Sends the messages as one pipeline, and waits for their answers.
+    async fn call_all(&mut self, messages: &[Vec<u8>]) -> Result<()> {
+        self.stream.get_mut().write_all(&messages.concat()).await?;
+        // The further calls only read their answers.
+        self.request.clear();
+        for _ in messages {
+            self.call().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Creates a stream that keeps the last message of each subject, and another one for [`watch`].
+pub(crate) async fn create_table(address: &str) -> Result<()> {
+    let mut connection = Publish::connect(address, 0).await?;
+    connection.create_stream("table", r#""max_msgs_per_subject":1"#).await?;
+    connection.create_stream("other", r#""max_msgs":100"#).await
+}
+
+/// Publishes pipelines of keys with their events.
+pub(crate) async fn update_table(address: &str, pipelines: impl Iterator<Item = Vec<(String, String)>>) -> Result<()> {
+    let mut connection = Publish::connect(address, 0).await?;
+    for pipeline in pipelines {
+        let publish = |(key, event): &(String, String)| connection.message(&format!("table.{key}"), event.as_bytes());
+        let messages: Vec<_> = pipeline.iter().map(publish).collect();
+        connection.call_all(&messages).await?;
+    }
+    Ok(())
+}
+
+/// Like [`crate::keys::watch`].
+pub(crate) async fn watch(address: &str, longest: &Cell<Duration>) -> Result<()> {
+    let mut connection = Publish::connect(address, 1).await?;
+    connection.request = connection.message("other.n", b"1");
+    loop {
+        let started = Instant::now();
+        connection.call().await?;
+        longest.set(longest.get().max(started.elapsed()));
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 /// Reads the messages of `count` random subjects, each with one batched direct get. That needs NATS 2.11.
