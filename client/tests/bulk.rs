@@ -204,6 +204,66 @@ async fn a_refused_batch_is_split_even_if_the_handler_ignores_that() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_entry_whose_own_batch_is_refused_fails_even_if_the_handler_ignores_that() {
+    let test = Test::new(&["a"; 2]);
+    test.cluster.script("a:1", "batch", vec![Step::Refuse(ErrorReason::InvalidArgument, &[]); 2]);
+    assert_eq!(test.run(2, async |deliveries, client| store(deliveries, client).await.or(Ok(()))).await, "12 1 2");
+    let results = test.results();
+    assert!(results.starts_with("Fail 1 ") && results.ends_with(", Ack 2"), "{results}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_whose_results_find_no_room_are_released_even_if_the_handler_ignores_that() {
+    let test = Test::new(&["a"; 2]);
+    test.cluster.script("a:1", "batch", vec![Step::Full; 400]);
+    assert_eq!(test.run(2, async |deliveries, client| store(deliveries, client).await.or(Ok(()))).await, "12");
+    assert_eq!(test.results(), "Release 1, Release 2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_handler_that_ignores_the_fate_of_its_batch_does_not_acknowledge() {
+    for (steps, patience, settlement) in [
+        (vec![Step::Refuse(ErrorReason::GuardFailed, &[("key_last_id", "1-1")])], 4 * LEASE, "Fail 1 "),
+        (vec![Step::Full; 400], 4 * LEASE, "Release 1"),
+        (vec![Step::Full; 400], MOMENT, "Release 1"),
+        (vec![Step::Hang; 400], 4 * LEASE, "Fail 1 "),
+        (vec![Step::Hang], MOMENT, "Fail 1 the handler has not waited"),
+    ] {
+        let test = Test::new(&["a"]);
+        test.cluster.script("a:1", "batch", steps);
+        let client = test.client.clone();
+        let handler = move |delivery: Delivery| {
+            let client = client.clone();
+            async move {
+                let stored = delivery.ack_with(&client, Batch::new().add(Append::to("out").field("n", "1")));
+                let _ignored = tokio::time::timeout(patience, stored).await;
+                Ok(())
+            }
+        };
+        test.consumer.run_until(sleep(test.time), handler).await.expect("a complete shutdown");
+        assert!(test.results().starts_with(settlement), "{} instead of {settlement}", test.results());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_refusal_a_handler_can_choose_an_outcome_or_give_up_its_results() {
+    let test = Test::new(&["bad", "a"]);
+    test.cluster.script("a:1", "batch", vec![Step::Refuse(ErrorReason::InvalidArgument, &[]); 2]);
+    let handler = async |deliveries: Vec<Delivery>, client| {
+        let delivery = &deliveries[0];
+        delivery.ack_with(&client, Batch::new().add(Append::to("out").field("n", "1"))).await.expect_err("refused");
+        if is_bad(delivery) {
+            delivery.fail(Failure::reject("bad"));
+        } else {
+            delivery.ack_with(&client, Batch::new()).await?;
+        }
+        Ok(())
+    };
+    assert_eq!(test.run(1, handler).await, "1 2");
+    assert_eq!(test.results(), "Reject 1 bad, Ack 2");
+}
+
+#[tokio::test(start_paused = true)]
 async fn entries_whose_results_are_stored_are_not_handled_again() {
     let test = Test::new(&["a", "a", "bad"]);
     let handler = async |deliveries: Vec<Delivery>, client| {

@@ -1,5 +1,6 @@
 //! What a handler gets, and what it shares with the consumer's loop about each entry.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -51,6 +52,9 @@ impl Delivery {
     /// `first_id`, and the entry is acknowledged whatever the handler returns.
     /// If `results` acknowledges the entry itself, the error is INVALID_ARGUMENT.
     ///
+    /// If the last such call for a delivery has failed or was dropped, `Ok` from the handler counts as [`Failure::retry`] with that
+    /// error. To acknowledge the entry without its results, call this again with an empty batch.
+    ///
     /// It waits for room in a full stream like [`Client::batch`]. If it finds none, and the handler then times out or returns
     /// [`Failure::retry`], the entry is released, so the delivery does not count.
     pub async fn ack_with(&self, client: &Client, results: Batch) -> Result<BatchDone, Error> {
@@ -61,8 +65,7 @@ impl Delivery {
     /// deliveries atomically, except those that have a [failure](Self::fail). If none is left, nothing is stored, and this returns `None`.
     ///
     /// If one of the leases is lost, nothing is stored, and the other entries are released. After another refusal, the handler is called
-    /// again with each half of its entries. Both happen whatever the handler returns. **Return the error nevertheless:** `Ok` acknowledges
-    /// a single entry without its results, and all entries if a stream had no room.
+    /// again with each half of its entries. Both happen whatever the handler returns.
     ///
     /// If the deliveries are from different consumers, or their call of the handler has ended, the error is INVALID_ARGUMENT.
     pub async fn ack_all_with(
@@ -76,9 +79,6 @@ impl Delivery {
             // Their failures are forgotten then, so those entries would be acknowledged too.
             if call.number != delivery.earlier_calls {
                 return Err(invalid("deliveries", "their call of the handler has ended"));
-            }
-            if delivery.start != deliveries[0].start {
-                return Err(invalid("deliveries", "must be those of one consumer"));
             }
             processed.extend(call.failure.is_none().then_some(delivery));
         }
@@ -144,13 +144,42 @@ impl Delivery {
     /// Ends the present call, so that its clones can set no failure for the next one. Returns the failure that it has set.
     pub(super) fn end_call(&mut self) -> Option<Failure> {
         self.earlier_calls += 1;
-        std::mem::replace(&mut *self.state.call.lock(), Call { number: self.earlier_calls, failure: None }).failure
+        std::mem::replace(&mut *self.state.call.lock(), Call { number: self.earlier_calls, ..Call::default() }).failure
+    }
+
+    /// The failure that replaces `Ok` from the handler, because an acknowledgement would lose the results of this entry.
+    pub(super) fn ignored_failure(&self) -> Option<Failure> {
+        let call = self.state.call.lock();
+        let problem = call.batch_problem.as_ref().filter(|_| call.failure.is_none())?;
+        Some(Failure::retry(problem))
+    }
+
+    fn set_batch_problem(&self, problem: Option<Cow<'static, str>>) {
+        let mut call = self.state.call.lock();
+        if call.number == self.earlier_calls {
+            call.batch_problem = problem;
+        }
     }
 }
 
-/// Stores `results` with the acknowledgements of one or more deliveries of one consumer, and notes the outcome in each.
+/// Stores `results` with the acknowledgements of one or more deliveries, and notes the outcome in each.
 async fn acknowledge(deliveries: &[&Delivery], client: &Client, results: Batch) -> Result<BatchDone, Error> {
+    for delivery in deliveries {
+        // It stays if the handler drops this future, for example at a time limit of its own.
+        delivery.set_batch_problem(Some("the handler has not waited until its results were stored".into()));
+    }
+    let done = send(deliveries, client, results).await;
+    for delivery in deliveries {
+        delivery.set_batch_problem(done.as_ref().err().map(|error| error.to_string().into()));
+    }
+    done
+}
+
+async fn send(deliveries: &[&Delivery], client: &Client, results: Batch) -> Result<BatchDone, Error> {
     let start = &deliveries[0].start;
+    if deliveries.iter().any(|delivery| delivery.start != *start) {
+        return Err(invalid("deliveries", "must be those of one consumer"));
+    }
     let pb::ConsumeStart { stream, group, consumer, .. } = &**start;
     // A second acknowledgement would look like a lost lease.
     for operation in &results.0.operations {
@@ -234,6 +263,8 @@ struct Call {
     /// Counted from 0.
     number: u32,
     failure: Option<Failure>,
+    /// Why its last batch with this delivery is not known to be stored.
+    batch_problem: Option<Cow<'static, str>>,
 }
 
 impl State {

@@ -83,8 +83,12 @@ pub(super) async fn handle(handler: Handler, deliveries: &mut [Delivery], timeou
     };
     let ended = AssertUnwindSafe(limited).catch_unwind().await;
     let open = || deliveries.iter().filter(|delivery| !delivery.state.is_stored());
+    let ended = match ended {
+        Ok(Ok(())) => Ok(open().find_map(Delivery::ignored_failure).map_or(Ok(()), Err)),
+        failed => failed,
+    };
     let any = |flag: fn(&State) -> &AtomicBool| open().any(|delivery| flag(&delivery.state).load(Ordering::SeqCst));
-    // A handler that ignores the refusal of its batch would lose the results of all entries for the fault of one.
+    // One entry may have caused the refusal of a batch, so what the handler makes of it must not apply to all.
     let is_refused =
         |delivery: &Delivery| delivery.state.is_refused.load(Ordering::SeqCst) && delivery.failure().is_none();
     let has_several = 1 < deliveries.len();
