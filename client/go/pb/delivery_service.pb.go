@@ -1586,7 +1586,7 @@ type Settlement struct {
 	Action SettleAction `protobuf:"varint,3,opt,name=action,proto3,enum=millstream.v1.SettleAction" json:"action,omitempty"`
 	// For FAIL, REJECT and WAIT: why. It is shortened to 1,024 bytes. A dead letter contains the last reason.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// For FAIL: retry the entry after this many milliseconds instead of its backoff. For WAIT: required, and at least 1. At most
+	// For FAIL: retry the entry after this many milliseconds instead of its backoff. For WAIT: required; 0 counts as 1. At most
 	// 30 days. The group must have a policy.
 	DelayMs *uint64 `protobuf:"varint,5,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	// Only for WAIT: the group delivers no other entry of this entry's tenant for that time either. The policy must have a field for

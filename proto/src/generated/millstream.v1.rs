@@ -6295,7 +6295,7 @@ pub struct Settlement {
     /// For FAIL, REJECT and WAIT: why. It is shortened to 1,024 bytes. A dead letter contains the last reason.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
-    /// For FAIL: retry the entry after this many milliseconds instead of its backoff. For WAIT: required, and at least 1. At most
+    /// For FAIL: retry the entry after this many milliseconds instead of its backoff. For WAIT: required; 0 counts as 1. At most
     /// 30 days. The group must have a policy.
     #[prost(uint64, optional, tag = "5")]
     pub delay_ms: ::core::option::Option<u64>,

@@ -139,7 +139,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(settlements.len() <= IDS_MAX, too_large(IDS_MAX as u64));
             for settlement in settlements {
                 match settlement.action {
-                    SettleAction::Wait { .. } => require(Some(1) <= settlement.delay_ms, invalid()),
+                    SettleAction::Wait { .. } => require(settlement.delay_ms.is_some(), invalid()),
                     SettleAction::Fail(_) => {}
                     _ => require(settlement.delay_ms.is_none(), invalid()),
                 }

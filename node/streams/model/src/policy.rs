@@ -512,6 +512,8 @@ impl Model {
             return Err(invalid().into());
         }
         for Settlement { id, token, action, delay_ms } in settlements {
+            let is_wait = matches!(action, SettleAction::Wait { .. });
+            let delay_ms = &delay_ms.map(|ms| if is_wait { ms.max(1) } else { ms });
             let own = group.find(*id).filter(|pending| pending.consumer.as_ref() == Some(consumer));
             let is_stale = own.is_some_and(|pending| token.is_some_and(|token| token != pending.token));
             self.corners.reach_if(is_stale, "policy: a settlement had the token of another delivery");

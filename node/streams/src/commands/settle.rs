@@ -38,7 +38,7 @@ pub struct Settlement {
     #[n(2)]
     pub action: SettleAction,
     /// The milliseconds until the next delivery: at most [`POLICY_MS_MAX`], and only in a group with a policy. With
-    /// [`SettleAction::Fail`] it replaces the backoff. [`SettleAction::Wait`] needs at least 1.
+    /// [`SettleAction::Fail`] it replaces the backoff. [`SettleAction::Wait`] needs it.
     #[n(3)]
     pub delay_ms: Option<u64>,
 }
@@ -91,6 +91,10 @@ fn beginning(text: &str, bytes_max: usize) -> &str {
 
 impl Settle {
     pub(crate) fn needs_newest_level(&self) -> bool {
+        self.has_wait()
+    }
+
+    pub(crate) fn has_wait(&self) -> bool {
         self.settlements.iter().any(|settlement| matches!(settlement.action, SettleAction::Wait { .. }))
     }
 
@@ -137,8 +141,8 @@ impl Apply for Settle {
         Refusal::check_limit("settlements.reason", longest as u64, REASON_BYTES_MAX as u64)?;
         for Settlement { action, delay_ms, .. } in &self.settlements {
             match (action, delay_ms) {
-                (SettleAction::Wait { .. }, None | Some(0)) => {
-                    return Err(Refusal::invalid("settlements.delay_ms", "a wait needs at least 1 ms"));
+                (SettleAction::Wait { .. }, None) => {
+                    return Err(Refusal::invalid("settlements.delay_ms", "is required for a wait"));
                 }
                 (SettleAction::Wait { .. } | SettleAction::Fail(_), _) | (_, None) => {}
                 _ => {
@@ -187,7 +191,8 @@ impl Apply for Settle {
                     return true;
                 }
                 SettleAction::Wait { holds_tenant, .. } => {
-                    group.postpone(pending, reason, delay_ms.unwrap_or(0), *holds_tenant, now_ms);
+                    // HTTP allows a Retry-After of 0. Like any other wait, it ends by a timer.
+                    group.postpone(pending, reason, delay_ms.unwrap_or(0).max(1), *holds_tenant, now_ms);
                     released += 1;
                     return true;
                 }

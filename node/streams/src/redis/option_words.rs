@@ -29,6 +29,7 @@ pub(super) fn word_for(field: &str) -> Option<&'static str> {
         "capacity.max_bytes" => "MAXBYTES",
         "capacity.max_unfinished" => "MAXUNFINISHED",
         "settlements.delay_ms" | "delay_ms" => "DELAY",
+        "settlements.hold_tenant" => "HOLDTENANT",
         "every_ms" => "EVERY",
         "time_zone" => "TZ",
         "cron" => "CRON",

@@ -608,7 +608,7 @@ impl Generator {
             ]);
             let (id, token) = (known.map_or(other, |known| known.id), random.seldom(2, |_| token));
             let delay_ms = match action {
-                SettleAction::Wait { .. } if !random.once_in(50) => Some(random.pick(&[1, 5, 30, 200])),
+                SettleAction::Wait { .. } if !random.once_in(50) => Some(random.pick(&[0, 5, 30, 200])),
                 SettleAction::Fail(_) => random.seldom(6, |random| random.pick(&[0, 5, 30, 200])),
                 _ => random.seldom(200, |random| random.pick(&[0, 5, 30, 200])),
             };

@@ -174,13 +174,23 @@ fn an_impossible_wait_is_refused_and_changes_nothing() {
     let mut jobs = checked("LEASE 60000");
     jobs.add(1, "n 1");
     jobs.read("ada", 9);
-    for (options, problem) in
-        [("WAIT 0", "at least 1 ms"), ("WAIT 5 HOLDTENANT", "a field for tenants"), ("WAIT 2592000001", "delay_ms")]
-    {
+    for (options, problem) in [("WAIT 5 HOLDTENANT", "a field for tenants"), ("WAIT 2592000001", "delay_ms")] {
         let refusal = jobs.refusal(&format!("XFAIL s g ada busy {options} 1"));
         assert!(refusal.contains(problem), "{refusal}");
     }
     assert_eq!(jobs.info().in_flight, 1);
+}
+
+#[test]
+fn a_wait_of_zero_uses_up_no_delivery() {
+    let mut jobs = checked("MAXDELIVERIES 1 FAIRBY tenant");
+    jobs.add(1, "tenant a");
+    for options in ["", " HOLDTENANT"] {
+        assert_eq!(jobs.read("ada", 9), [1]);
+        jobs.run(&format!("XFAIL s g ada busy WAIT 0{options} 1"));
+        jobs.wait(100);
+    }
+    assert_eq!((jobs.drain(9), jobs.info().counters.failed), (vec![1], 0));
 }
 
 #[test]

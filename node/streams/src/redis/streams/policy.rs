@@ -4,7 +4,7 @@ use crate::commands::{
     Answer, Command, Outcome, PauseGroup, Query, Redrive, Reply, Settle, SettleAction, Settlement, shortened_reason,
 };
 use crate::limits::{COUNT_MAX, IDS_MAX};
-use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, interval_start};
+use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, interval_start, number};
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads, integer};
 use crate::redis::resp::Resp;
@@ -138,6 +138,11 @@ pub(crate) fn xextend(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<
 pub(crate) fn xfail(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let names = (arguments.stream()?, arguments.group()?, arguments.consumer()?);
     let reason = str::from_utf8(arguments.next()?).map_err(|_| ErrorReply::err("the reason must be UTF-8"))?;
+    // Any text is a valid reason, but the ids that a node returns are never plain numbers.
+    let looks_like_option = 2 <= arguments.len() && arguments.peek().is_some_and(|next| number(next).is_some());
+    if looks_like_option && let Some(option) = ["WAIT", "DELAY"].iter().find(|it| it.eq_ignore_ascii_case(reason)) {
+        return Err(ErrorReply::err(format!("a reason must precede {option}; it may be empty")));
+    }
     let reason = shortened_reason(reason);
     let is_fatal = arguments.take_option("FATAL", 1);
     let delay_ms = milliseconds(arguments, "DELAY")?;
@@ -182,12 +187,27 @@ fn settle(
 }
 
 /// The number of entries that the consumer still had.
-pub(crate) fn settled_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+pub(crate) fn settled_reply(command: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
         Ok(Reply::Settled(settled)) => integer(settled.accepted.iter().filter(|accepted| **accepted).count() as u64),
         Ok(_) => encode::mismatched(),
-        Err(refusal) => encode::refused(refusal),
+        Err(refusal) => match encode::refused(refusal) {
+            // The refusal names the field, which both options set.
+            Resp::Error(text) if is_wait(command) && names_delay(refusal) => {
+                Resp::Error(text.replacen("DELAY", "WAIT", 1))
+            }
+            error => error,
+        },
     }
+}
+
+fn is_wait(command: &Command) -> bool {
+    matches!(command, Command::Settle(settle) if settle.has_wait())
+}
+
+fn names_delay(refusal: &Refusal) -> bool {
+    let (Refusal::InvalidArgument { field, .. } | Refusal::LimitExceeded { field, .. }) = refusal else { return false };
+    *field == "settlements.delay_ms"
 }
 
 pub(crate) fn xredrive(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {

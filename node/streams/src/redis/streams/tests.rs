@@ -405,6 +405,30 @@ fn policies_are_set_shown_and_removed() {
 }
 
 #[test]
+fn the_errors_of_xfail_name_its_options_and_change_nothing() {
+    check_replies(&[
+        ("XGROUP CREATE s g 0 MKSTREAM", "OK"),
+        ("XADD s 1 f v", "1-0"),
+        ("XADD s 2 f v", "2-0"),
+        ("XREADGROUP GROUP g c STREAMS s >", "{s=[[1-0 [f v]] [2-0 [f v]]]}"),
+        ("XFAIL s g c busy WAIT 5 1-0", "(ERR WAIT: needs a group with a policy)"),
+        ("XFAIL s g c busy DELAY 5 1-0", "(ERR DELAY: needs a group with a policy)"),
+        ("XGROUP POLICY s g LEASE 60000", "OK"),
+        ("XFAIL s g c busy WAIT 2592000001 1-0", "(ERR WAIT exceeds the limit of 30 days)"),
+        (
+            "XFAIL s g c busy WAIT 5 HOLDTENANT 1-0",
+            "(ERR HOLDTENANT: needs a policy with a field for tenants: fairness, or a rate limit for each value)",
+        ),
+        ("XFAIL s g c WAIT 5 1-0", "(ERR a reason must precede WAIT; it may be empty)"),
+        ("XFAIL s g c wait 5 HOLDTENANT 1-0", "(ERR a reason must precede WAIT; it may be empty)"),
+        ("XFAIL s g c DELAY 5 1-0", "(ERR a reason must precede DELAY; it may be empty)"),
+        // Before ids, these words are reasons.
+        ("XFAIL s g c wait 1-0 3-0", "1"),
+        ("XFAIL s g c delay 2", "1"),
+    ]);
+}
+
+#[test]
 fn failed_entries_are_retried_moved_and_redriven() {
     let letter = "[[1080-0 [f v dead-letter-stream s dead-letter-id 1-0 dead-letter-group g dead-letter-consumer c \
                   dead-letter-deliveries 2 dead-letter-reason broken]]]";
