@@ -95,8 +95,8 @@ type Settlement struct {
 	Action Action
 	// Reason is for ActionFail, ActionReject and ActionWait. It is shortened to 1,024 bytes.
 	Reason string
-	// Delay is for ActionFail: the entry waits for this time instead of its backoff, at most 30 days. Zero: the backoff. ActionWait
-	// requires it.
+	// Delay is for ActionFail: the entry waits for this time instead of its backoff, at most 30 days. Zero: the backoff. For
+	// ActionWait, it is the time of the wait.
 	Delay time.Duration
 	// HoldTenant is for ActionWait, and like the function [HoldTenant].
 	HoldTenant bool
@@ -114,7 +114,7 @@ func (c *Client) Settle(ctx context.Context, stream, group, consumer string, set
 		}
 		settlement := &pb.Settlement{Id: toID(it.ID), Token: it.Token, Action: pb.SettleAction(it.Action), Reason: toReason(it.Reason)}
 		settlement.HoldTenant = it.HoldTenant
-		if delay := toMs(it.Delay); delay > 0 {
+		if delay := toMs(it.Delay); delay > 0 || it.Action == ActionWait {
 			settlement.DelayMs = &delay
 		}
 		request.Settlements = append(request.Settlements, settlement)

@@ -83,13 +83,19 @@ type WaitError struct {
 	HoldTenant bool
 }
 
+func (e *WaitError) isValid() bool { return 0 <= e.Delay && e.Delay <= delayMax }
+
 func (e *WaitError) Error() string {
+	if !e.isValid() {
+		return fmt.Sprintf("a wait must be from 0 to 30 days, not %v: %s", e.Delay, e.Reason)
+	}
 	return fmt.Sprintf("the entry waits for %v: %s", e.Delay, e.Reason)
 }
 
 // Wait is the result for an entry that cannot be processed yet, as after HTTP 429. The entry is delivered again after the delay, and keeps
-// its place in its ordering key. The delivery does not count, also not for the circuit breaker. The delay is limited to the range from 1 ms
-// to 30 days, and the reason may be empty.
+// its place in its ordering key. The delivery does not count, also not for the circuit breaker. The reason may be empty.
+//
+// A delay outside the range from 0 to 30 days is an ordinary failure, whose reason says so.
 func Wait(delay time.Duration, reason string) error {
 	return &WaitError{Delay: delay, Reason: reason}
 }
@@ -136,7 +142,11 @@ func toFailure(err error) (failure outcome, isDeliberate bool) {
 	var wait *WaitError
 	switch {
 	case errors.As(err, &wait):
-		failure.delayMs, failure.reason = max(toMs(min(wait.Delay, delayMax)), 1), toReason(wait.Reason)
+		// A wait uses up no delivery, so no dead letter would ever show the mistake. A refused settlement would end the worker.
+		if !wait.isValid() {
+			return failure, false
+		}
+		failure.delayMs, failure.reason = toMs(wait.Delay), toReason(wait.Reason)
 		failure.action, failure.hasDelay, failure.holdsTenant = pb.SettleAction_SETTLE_ACTION_WAIT, true, wait.HoldTenant
 	case errors.As(err, &retry):
 		failure.delayMs, failure.hasDelay = toMs(min(retry.Delay, delayMax)), true

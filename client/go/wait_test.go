@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +37,7 @@ func TestAWaitIsNoFailure(t *testing.T) {
 	defer q.client.Close()
 	q.work(3, defaults, func(_ context.Context, deliveries []millstream.Delivery) (*millstream.Batch, error) {
 		if calls++; calls == 1 {
-			return nil, fmt.Errorf("wrapped: %w", millstream.Wait(-time.Hour, "closed"))
+			return nil, fmt.Errorf("wrapped: %w", millstream.Wait(0, "closed"))
 		} else if calls == 2 {
 			deliveries[0].Fail(millstream.Wait(time.Millisecond, ""))
 		}
@@ -51,12 +50,31 @@ func TestAWaitIsNoFailure(t *testing.T) {
 	}
 }
 
+func TestAWaitOutsideItsRangeIsAFailure(t *testing.T) {
+	q := newQueue(t, 2)
+	must(q.client.DeclareQueue(q.ctx, q.stream, "g", millstream.Policy{MaxDeliveries: 1, DeadLetterStream: q.stream + ":wrong"}))
+	delays := map[string]time.Duration{"0": -time.Second, "1": 31 * 24 * time.Hour}
+	stop := q.start(1, defaults, func(_ context.Context, deliveries []millstream.Delivery) (*millstream.Batch, error) {
+		return nil, millstream.Wait(delays[deliveries[0].Get("n")], "closed")
+	})
+	q.until(func() bool { return q.counters().DeadLettered == 2 })
+	stop()
+	var reasons []string
+	for letter, err := range q.client.DeadLetters(q.ctx, q.stream+":wrong", millstream.RangeOptions{}) {
+		reasons = append(reasons, must(letter, err).Reason)
+	}
+	expected := []string{"a wait must be from 0 to 30 days, not -1s: closed", "a wait must be from 0 to 30 days, not 744h0m0s: closed"}
+	if !slices.Equal(reasons, expected) {
+		t.Errorf("the reasons are %q", reasons)
+	}
+}
+
 func TestAHeldTenantDelaysNoOther(t *testing.T) {
 	q, handled := newQueue(t, 1), make(chan struct{}, 100)
 	must(q.client.DeclareQueue(q.ctx, q.stream, "g", millstream.Policy{FairnessField: "n"}))
 	stop := q.start(1, defaults, func(_ context.Context, deliveries []millstream.Delivery) (*millstream.Batch, error) {
 		if handled <- struct{}{}; deliveries[0].Get("n") == "0" {
-			return nil, millstream.HoldTenant(math.MaxInt64, "HTTP 429")
+			return nil, millstream.HoldTenant(time.Hour, "HTTP 429")
 		}
 		return nil, nil
 	})
@@ -86,7 +104,7 @@ func TestSettleLetsAnEntryWait(t *testing.T) {
 	read := func() millstream.Delivery {
 		return must(q.client.ReadGroup(q.ctx, q.stream, "g", "a", millstream.ReadGroupOptions{Wait: time.Minute}))[0]
 	}
-	wait := millstream.Settlement{ID: read().ID, Action: millstream.ActionWait, Delay: time.Millisecond, HoldTenant: true}
+	wait := millstream.Settlement{ID: read().ID, Action: millstream.ActionWait, HoldTenant: true}
 	if _, err := q.client.Settle(q.ctx, q.stream, "g", "a", wait); !errors.Is(err, millstream.ErrInvalidArgument) {
 		t.Errorf("holding a tenant in a group without any: %v", err)
 	}

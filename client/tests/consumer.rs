@@ -150,22 +150,24 @@ async fn a_handler_chooses_the_delay_of_its_retry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_is_no_failure_and_takes_any_delay() {
+async fn a_wait_is_no_failure_unless_it_is_too_long() {
     let cluster = Cluster::new(&["a:1"]);
-    cluster.provide(&["a"; 3]);
+    cluster.provide(&["a"; 4]);
     let handler = async |delivery: Delivery| match delivery.token {
         1 => Err(Failure::wait(Duration::ZERO, "")),
-        2 => Err(Failure::wait(Duration::MAX, "closed")),
-        _ => Err(Failure::hold_tenant(MOMENT, "busy")),
+        2 => Err(Failure::wait(Duration::from_hours(30 * 24), "closed")),
+        3 => Err(Failure::hold_tenant(MOMENT, "busy")),
+        _ => Err(Failure::hold_tenant(Duration::from_secs(1_800_000_000), "a date")),
     };
     let totals = consumer(&cluster.client(&["a:1"])).prefetch(0).run_until(sleep(LEASE), handler).await;
-    assert_eq!((totals.clone().map(|totals| totals.waited), counts(totals)), (Ok(3), [0; 6]));
+    assert_eq!((totals.clone().map(|totals| totals.waited), counts(totals)), (Ok(3), [0, 1, 0, 0, 0, 0]));
     assert_eq!(
         cluster.consume_messages(),
         [
-            "Wait 1 after 1 ms:",
+            "Wait 1 after 0 ms:",
             "Wait 2 after 2592000000 ms: closed",
             "Wait 3 with its tenant after 100 ms: busy",
+            "Fail 4 a wait of 1800000000s exceeds the limit of 30 days: a date",
             "drain"
         ]
     );

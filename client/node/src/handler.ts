@@ -116,7 +116,7 @@ export class Retry extends Error {
 
   constructor(delayMs: number, message?: string) {
     super(message);
-    this.delayMs = toDelay(delayMs, 0);
+    this.delayMs = toDelay(delayMs);
   }
 }
 
@@ -126,7 +126,7 @@ export class Retry extends Error {
  */
 export class Wait extends Error {
   override name = 'Wait';
-  /** Limited to the range from 1 ms to 30 days. */
+  /** From 0 to 30 days. For another value, the constructor throws InvalidArgumentError, which fails the delivery. */
   readonly delayMs: number;
   /** The group delivers no other entry of the tenant meanwhile. In a group without tenants, the worker ends with InvalidArgumentError. */
   readonly holdTenant: boolean;
@@ -136,13 +136,15 @@ export class Wait extends Error {
     // Options in the place of the reason would silently hold no tenant.
     if (reason !== undefined && typeof reason !== 'string') throw invalid('reason', 'must be a string');
     const { holdTenant = false } = check.object('options', options, ['holdTenant']);
-    this.delayMs = toDelay(delayMs, 1);
+    this.delayMs = toDelay(delayMs);
+    // A wait uses up no delivery, so no dead letter would ever show the mistake.
+    if (delayMs < 0 || delayMs > DELAY_MS_MAX) throw invalid('delayMs', `a wait must be from 0 to 30 days, not ${delayMs} ms`);
     this.holdTenant = check.boolean('holdTenant', holdTenant);
   }
 }
 
-function toDelay(delayMs: number, minMs: number): number {
+function toDelay(delayMs: number): number {
   if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) throw invalid('delayMs', 'must be a number');
   // The delay often comes from another service, and a refused settlement would end the worker.
-  return Math.ceil(Math.min(Math.max(delayMs, minMs), DELAY_MS_MAX));
+  return Math.ceil(Math.min(Math.max(delayMs, 0), DELAY_MS_MAX));
 }

@@ -3,8 +3,11 @@ import { test } from 'node:test';
 import { Batch, InvalidArgumentError, Wait } from 'millstream-client';
 import { recordedSpans, scenario, until } from './support.mjs';
 
-test('Wait limits its delay, and refuses other mistakes', () => {
-  assert.deepEqual([-Infinity, 0, 1.2, Infinity].map((ms) => new Wait(ms).delayMs), [1, 1, 2, 30 * 86_400_000]);
+test('Wait refuses a delay that a node would refuse, and other mistakes', () => {
+  assert.deepEqual([0, 1.2, 30 * 86_400_000].map((ms) => new Wait(ms).delayMs), [0, 2, 30 * 86_400_000]);
+  for (const ms of [-1, 30 * 86_400_000 + 1, Infinity]) {
+    assert.throws(() => new Wait(ms), { name: 'InvalidArgumentError', message: /30 days/ });
+  }
   for (const wrong of [[NaN], ['5'], [1, { holdTenant: true }], [1, 'why', { holdTenant: 1 }], [1, 'why', { hold: true }], [1, 'why', true]]) {
     assert.throws(() => new Wait(...wrong), InvalidArgumentError);
   }
@@ -45,7 +48,7 @@ scenario('a held tenant delays no other', async ({ client, stream, policy, consu
   await policy({ fairnessField: 'tenant' });
   await client.append(stream, { tenant: 'down' });
   const seen = [];
-  consume(({ fields: { tenant } }) => seen.push(tenant) && tenant === 'down' && new Wait(Infinity, 'HTTP 429', { holdTenant: true }));
+  consume(({ fields: { tenant } }) => seen.push(tenant) && tenant === 'down' && new Wait(3_600_000, 'HTTP 429', { holdTenant: true }));
   await until(async () => seen.length === 1 && (await counters()).inFlight === 0);
   for (const tenant of ['down', 'up', 'down', 'up']) await client.append(stream, { tenant });
   await until(() => seen.length >= 3);

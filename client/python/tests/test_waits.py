@@ -10,10 +10,10 @@ from cluster import Case, eventually
 
 
 class Delays(unittest.TestCase):
-    def test_any_number_becomes_a_valid_delay(self):
-        delays = [m.Wait(after).after for after in (-5, 0, 1.5, math.inf, 10**400)]
-        self.assertEqual(delays, [0.001, 0.001, 1.5, 30 * 86400, 30 * 86400])
-        for after in (None, "5", math.nan):
+    def test_a_delay_must_be_one_that_a_node_accepts(self):
+        delays = [0, 1.5, 30 * 86400]
+        self.assertEqual([m.Wait(after).after for after in delays], delays)
+        for after in (None, "5", math.nan, -1, 30 * 86400 + 1, math.inf, 10**400):
             self.assertRaises(m.InvalidArgumentError, m.Wait, after)
 
     def test_a_wait_can_come_from_another_process(self):

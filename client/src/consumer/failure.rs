@@ -25,7 +25,8 @@ impl Failure {
     /// The entry cannot be processed yet, for example after HTTP 429, and is delivered again after `delay`. This is no failure: the
     /// delivery does not count, also not for a circuit breaker. The entry keeps its place in its ordering key, and can still expire.
     ///
-    /// The delay is brought into the range from 1 ms to [`SettleAction::DELAY_MAX`]. The reason may be empty.
+    /// The delay may be zero, and the reason empty. A delay above [`SettleAction::DELAY_MAX`] is probably a date or has the wrong unit,
+    /// so the result is then a [`retry`](Self::retry) whose reason says that.
     pub fn wait(delay: Duration, reason: impl fmt::Display) -> Self {
         Self::waiting(delay, &reason, false)
     }
@@ -37,7 +38,10 @@ impl Failure {
     }
 
     fn waiting(delay: Duration, reason: &dyn fmt::Display, hold_tenant: bool) -> Self {
-        let delay = delay.clamp(Duration::from_millis(1), SettleAction::DELAY_MAX);
+        // A refused settlement would end the consumer, and a shortened one would hide the entry for 30 days.
+        if SettleAction::DELAY_MAX < delay {
+            return Self::retry(format_args!("a wait of {delay:?} exceeds the limit of 30 days: {reason}"));
+        }
         Self(SettleAction::Wait { delay, reason: cut(reason), hold_tenant })
     }
 

@@ -29,7 +29,7 @@ pub enum SettleAction {
     /// The entry cannot be processed yet. The delivery does not count, also not for a circuit breaker. The entry keeps its place in its
     /// ordering key, and can still expire. The group must have a policy.
     Wait {
-        /// The entry is delivered again after this time: 1 ms to [`SettleAction::DELAY_MAX`].
+        /// The entry is delivered again after this time: at most [`SettleAction::DELAY_MAX`].
         delay: Duration,
         /// What the entry waits for. It may be empty.
         reason: String,

@@ -323,7 +323,7 @@ async fn a_command_asks_for_a_delay_with_exit_code_75() {
         "Fail 3 exit code 75: Retry-After: soon",
         "Fail 4 exit code 1: Retry-After: 30",
         "Wait 5 after 30000 ms: exit code 75: Wait: 30",
-        "Wait 6 with its tenant after 1 ms: exit code 75: hold-tenant: 0",
+        "Wait 6 with its tenant after 0 ms: exit code 75: hold-tenant: 0",
     ];
     assert_eq!(messages(&cluster, 6), expected);
 }

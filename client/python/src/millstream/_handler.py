@@ -18,13 +18,13 @@ class Reject(Exception):
 
 
 class _Delay(Exception):
-    def __init__(self, after: float, reason: str, shortest: float) -> None:
+    def __init__(self, after: float, reason: str) -> None:
         if not isinstance(after, int | float) or (isinstance(after, float) and math.isnan(after)):
             raise invalid("after", "must be a number of seconds")
         # Both arguments are passed on, so that the exception can be pickled.
         super().__init__(after, reason)
         # The delay often comes from another service, and a refused settlement would end the consumer.
-        self.after = min(max(after, shortest), DELAY_SECONDS_MAX)
+        self.after = min(max(after, 0), DELAY_SECONDS_MAX)
         self.reason = reason
 
     def __str__(self) -> str:
@@ -38,18 +38,23 @@ class Retry(_Delay):
     """
 
     def __init__(self, after: float, reason: str = "") -> None:
-        super().__init__(after, reason, 0)
+        super().__init__(after, reason)
 
 
 class Wait(_Delay):
     """A handler raises or returns this to get the entry again after `after` seconds. It is no failure, and uses up no delivery.
 
-    The delay is limited to the range from 1 ms to 30 days. With `hold_tenant`, the group delivers no other entry of the same
-    tenant for that time either. In a group without tenants, that ends the consumer with InvalidArgumentError.
+    A delay outside the range from 0 to 30 days raises InvalidArgumentError, which fails the delivery like any other exception.
+
+    With `hold_tenant`, the group delivers no other entry of the same tenant for that time either. In a group without tenants,
+    that ends the consumer with InvalidArgumentError.
     """
 
     def __init__(self, after: float, reason: str = "", *, hold_tenant: bool = False) -> None:
-        super().__init__(after, reason, 0.001)
+        super().__init__(after, reason)
+        # A wait uses up no delivery, so no dead letter would ever show the mistake.
+        if self.after != after:
+            raise invalid("after", f"a wait must be from 0 seconds to 30 days, not {after}")
         self.hold_tenant = bool(hold_tenant)
 
 

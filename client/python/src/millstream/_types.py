@@ -271,7 +271,7 @@ class Settlement:
     token: int = 0
     reason: str = ""
     delay: float | None = None
-    """Seconds, at most 30 days. For FAIL, they replace the backoff. WAIT requires at least 1 ms."""
+    """Seconds, at most 30 days. For FAIL, they replace the backoff. WAIT requires them."""
     hold_tenant: bool = False
     """Only for WAIT: the group delivers no other entry of this entry's tenant during the delay either."""
 
