@@ -167,6 +167,7 @@ fn a_wait_and_a_hold_are_not_shown_as_failures() {
         check(&cluster, Some(2), Finding::RateLimited, &["has put its tenant on hold", "XGROUP RESUME"]).await;
         check(&cluster, None, Finding::RateLimited, &["1 tenant is on hold"]).await;
         prepare(redis, &["XGROUP RESUME s g"]).await;
+        check(&cluster, Some(1), Finding::Ready, &[]).await;
         check(&cluster, Some(2), Finding::Ready, &[]).await;
     });
 }

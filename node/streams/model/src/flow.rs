@@ -91,6 +91,11 @@ impl Flow {
         (bucket.is_blocked, bucket.is_held) = (true, true);
     }
 
+    pub(crate) fn hold_end_ms(&self, value: u64) -> Option<u64> {
+        let bucket = self.buckets.get(&Some(value)).filter(|bucket| bucket.is_held)?;
+        Some(bucket.next_ns.div_ceil(NANOS_PER_MILLI) as u64)
+    }
+
     /// Returns false if no value was held.
     pub(crate) fn end_holds(&mut self) -> bool {
         0 < self.buckets.extract_if(.., |_, bucket| bucket.is_held).count()

@@ -29,6 +29,17 @@ pub(crate) fn count_after(mode: NackMode, count: u64) -> u64 {
 }
 
 impl Group {
+    /// Ends the holds, and the waits that would not have outlasted them. Returns false if no tenant was held.
+    fn resume_tenants(&mut self) -> bool {
+        for pending in self.pending.iter_mut().filter(|pending| pending.is_wait) {
+            let hold_end_ms = pending.place.and_then(|place| self.flow.hold_end_ms(place.value));
+            if matches!(pending.wait, Some(Wait::Backoff(until_ms)) if Some(until_ms) <= hold_end_ms) {
+                pending.wait = Some(Wait::Reader);
+            }
+        }
+        self.flow.end_holds()
+    }
+
     /// The fields that the group delivers for an id; `None` if the entry was deleted.
     pub(crate) fn fields(&self, stream: &Stream, id: EntryId) -> Option<Fields> {
         let copy = self.find(id).and_then(|pending| pending.copy.clone());
@@ -466,7 +477,7 @@ impl Model {
         let found = self.named_group(stream, group)?;
         let closes_circuit = !paused && found.is_circuit_open();
         let is_switched = found.paused != *paused;
-        let ends_holds = !paused && self.group_mut(stream, group).unwrap().flow.end_holds();
+        let ends_holds = !paused && self.group_mut(stream, group).unwrap().resume_tenants();
         let changed = is_switched || closes_circuit || ends_holds;
         if closes_circuit {
             self.group_mut(stream, group).unwrap().flow.close_circuit();

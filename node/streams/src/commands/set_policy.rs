@@ -109,7 +109,7 @@ impl Apply for SetPolicy {
 
 /// Pauses or resumes a group, with or without a policy (XGROUP PAUSE, XGROUP RESUME). A paused group gives no consumer
 /// another entry.
-/// Acknowledgements and leases continue. Resuming also closes an open circuit breaker, and ends the holds of tenants.
+/// Acknowledgements and leases continue. Resuming also closes an open circuit breaker, and ends the holds of tenants with their waits.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PauseGroup {
     #[n(0)]
@@ -144,7 +144,7 @@ impl Apply for PauseGroup {
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let has_closed_circuit = !self.paused && group.limits_mut().close_circuit();
-        let has_ended_holds = !self.paused && group.end_holds();
+        let has_ended_holds = !self.paused && group.resume_tenants();
         let changed = has_closed_circuit || has_ended_holds || group.limits().is_paused() != self.paused;
         if changed {
             group.limits_mut().set_paused(self.paused);

@@ -129,14 +129,30 @@ fn a_hold_neither_makes_nor_hides_a_stuck_group() {
 }
 
 #[test]
-fn a_resume_and_another_tenant_field_end_a_hold() {
-    for command in ["XGROUP RESUME s g", "XGROUP POLICY s g PRIORITY urgency"] {
-        let mut jobs = with_held_tenant("FAIRBY tenant");
-        jobs.run(command);
-        assert_eq!(jobs.drain(9), [2], "{command}");
-        jobs.run("XNACK s g SILENT IDS 1 1 FORCE");
-        assert_eq!(jobs.drain(9), [1], "{command}");
+fn another_tenant_field_ends_a_hold() {
+    let mut jobs = with_held_tenant("FAIRBY tenant");
+    jobs.run("XGROUP POLICY s g PRIORITY urgency");
+    assert_eq!(jobs.drain(9), [2]);
+    jobs.run("XNACK s g SILENT IDS 1 1 FORCE");
+    assert_eq!(jobs.drain(9), [1]);
+}
+
+#[test]
+fn a_resume_ends_a_hold_with_the_waits_within_it() {
+    let mut jobs = checked("FAIRBY tenant");
+    jobs.add(4, "tenant a");
+    jobs.add(1, "tenant b");
+    assert_eq!(jobs.read("ada", 9).len(), 5);
+    for report in
+        ["WAIT 50000 HOLDTENANT 1", "WAIT 60000 HOLDTENANT 2", "WAIT 70000 3", "DELAY 50000 4", "WAIT 50000 5"]
+    {
+        jobs.run(&format!("XFAIL s g ada busy {report}"));
     }
+    jobs.add(1, "tenant a");
+    assert!(jobs.read("ada", 9).is_empty());
+    jobs.run("XGROUP RESUME s g");
+    jobs.restart();
+    assert_eq!((jobs.drain(9), jobs.info().in_backoff), (vec![1, 2, 6], 3));
 }
 
 #[test]

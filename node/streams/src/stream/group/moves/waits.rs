@@ -2,8 +2,10 @@
 
 use super::retries::Retry;
 use crate::encoding::block::BlockError;
+use crate::limits::WORK_MAX;
 use crate::stream::entries::Cursor;
 use crate::stream::group::Group;
+use crate::stream::group::note::Stage;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::expiry::DeadlineClock;
 use crate::types::entry_id::EntryId;
@@ -15,6 +17,25 @@ impl Group {
             self.queue.turns_mut().hold(value, now_ms.saturating_add(delay_ms));
         }
         self.fail(pending.id, pending.delivery_count.saturating_sub(1), reason, Retry::Wait(delay_ms), now_ms);
+    }
+
+    /// As [`Group::end_holds`], and also ends the waits of their entries that would have ended with the hold or before it. Otherwise the
+    /// later entries of a tenant would overtake the one that has caused its hold.
+    pub(crate) fn resume_tenants(&mut self) -> bool {
+        let index = self.queue.index();
+        if index.turns.held_count() == 0 {
+            return false;
+        }
+        let ends_with_hold = |(until_ms, id): &&(u64, EntryId)| {
+            let bucket = self.queue.last_wait(*id).and(self.queue.value_of(*id)).map(|value| index.turns.bucket(value));
+            bucket.is_some_and(|bucket| bucket.is_held && Some(*until_ms) <= bucket.blocked_until_ms())
+        };
+        let ids: Vec<_> =
+            index.backoff.iter().take(WORK_MAX as usize).filter(ends_with_hold).map(|(_, id)| *id).collect();
+        for id in ids {
+            self.queue.set_stage(id, Stage::Ready);
+        }
+        self.end_holds()
     }
 
     /// Lets all held tenants have turns again. Returns false if none was held.
