@@ -603,7 +603,6 @@ impl Model {
             let overtaken = next.filter(|it| id < it.id && it.wait == Some(Wait::Reader) && it.failure.is_none());
             let is_first = overtaken.map(|it| it.wait = Some(Wait::Key)).is_some();
             group.enqueue(entry);
-            group.find_mut(id).unwrap().is_redriven = true;
             if is_first {
                 group.find_mut(id).unwrap().wait = Some(Wait::Reader);
             }

@@ -201,7 +201,7 @@ impl Reader<'_, '_> {
         if self.group.give_up_if_exhausted(id, self.corners) {
             return true;
         }
-        let is_back_from_wait = |it: &Pending| it.is_wait && it.wait.is_some() && !it.is_redriven;
+        let is_back_from_wait = |it: &Pending| it.is_wait && it.wait.is_some();
         if self.group.find(id).is_some_and(is_back_from_wait) && self.expire(id, &fields) {
             self.corners.reach("policy: an entry expired after a wait");
             self.has_expired = true;

@@ -187,7 +187,6 @@ pub struct Pending {
     pub is_claim: bool,
     /// That was no failure: its consumer asked for a wait.
     pub is_wait: bool,
-    pub is_redriven: bool,
     /// Set if the group was moved back during this delivery: whether the look-ahead has reached the entry again.
     pub replay: Option<bool>,
     /// The fields of a redriven or trimmed entry.

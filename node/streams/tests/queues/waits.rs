@@ -50,7 +50,7 @@ fn the_entry_keeps_its_place_in_its_key() {
 }
 
 #[test]
-fn the_entry_expires_after_a_wait_unless_it_is_redriven() {
+fn the_entry_expires_after_a_wait_also_if_it_is_redriven() {
     for options in ["", " ORDERBY key", " FAIRBY key"] {
         let mut jobs = checked(&format!("DEADLINE until{options}"));
         jobs.add(1, &format!("key a until {}", jobs.now_ms + 1_000));
@@ -68,6 +68,10 @@ fn the_entry_expires_after_a_wait_unless_it_is_redriven() {
         assert_eq!(jobs.read("ada", 9), [1]);
         jobs.run("XFAIL s g ada busy WAIT 10 1");
         jobs.wait(100);
+        assert!(jobs.read("ada", 9).is_empty());
+        jobs.wait(100);
+        assert_eq!((jobs.length("dead"), jobs.info().counters.expired), (1, Some(2)));
+        jobs.run("XREDRIVE dead s g");
         assert_eq!(jobs.drain(9), [1]);
     }
 }

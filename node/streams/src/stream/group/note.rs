@@ -138,11 +138,9 @@ impl Note {
         self.copy.is_some() && !self.is_kept
     }
 
-    /// Returns true if the entry is in a wait that its consumer has asked for, or back from one, and is not redriven.
+    /// Returns true if the entry is in a wait that its consumer has asked for, or back from one.
     pub(crate) fn can_expire(&self) -> bool {
-        matches!(self.stage, Stage::Ready | Stage::Backoff(_))
-            && self.failure.as_ref().is_some_and(|it| it.is_wait)
-            && !self.is_redriven()
+        matches!(self.stage, Stage::Ready | Stage::Backoff(_)) && self.failure.as_ref().is_some_and(|it| it.is_wait)
     }
 
     /// Returns false if the note only records an earlier failure, a place or an extension.
