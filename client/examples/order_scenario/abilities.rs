@@ -54,6 +54,9 @@ pub(crate) async fn run(ability: &str, stream: &str) -> Outcome {
             })
             .await?;
         }
+        "bulk" => bulk(client, stream).await?,
+        "wait" => wait(client, stream).await?,
+        "hold" => hold(client, stream).await?,
         "key_field" => key_field(client, stream).await?,
         "recurring" => recurring(client, stream).await?,
         "debounce" => {
@@ -131,6 +134,58 @@ fn project(stream: &str, delivery: &Delivery) -> Batch {
     Batch::new()
         .add(Operation::set_hash_fields(format!("{stream}:view"), [(n, "done")]))
         .add(Append::to(format!("{stream}:out")).field("key", "a").if_key_last_id(EntryId::MIN))
+}
+
+async fn bulk(client: &Client, stream: &str) -> Outcome {
+    let (own, out) = (client.clone(), format!("{stream}:out"));
+    let handler = move |deliveries: Vec<Delivery>| {
+        let (client, out) = (own.clone(), out.clone());
+        async move {
+            let mut done = Vec::new();
+            for delivery in &deliveries {
+                match text(delivery.entry.get("n")).as_str() {
+                    "4" => return Err(Failure::retry("broken")),
+                    "2" => delivery.fail(Failure::reject("invalid")),
+                    n => done.push(n.to_owned()),
+                }
+            }
+            let result = Batch::new().add(Append::to(out).field("done", done.join(" ")));
+            Ok(Delivery::ack_all_with(&deliveries, &client, result).await.map(drop)?)
+        }
+    };
+    let mut terminated = signal(SignalKind::terminate())?;
+    Consumer::new(client, stream, "g", "rust").run_bulk_until(terminated.recv(), 3, handler).await?;
+    Ok(())
+}
+
+async fn wait(client: &Client, stream: &str) -> Outcome {
+    let calls = AtomicU32::new(0);
+    let handler = move |delivery: Delivery| {
+        println!("{} {}", delivery.entry.id, delivery.delivery_count);
+        std::future::ready(if text(delivery.entry.get("n")) == "2" {
+            Err(Failure::wait(31 * 24 * HOUR, "closed"))
+        } else if calls.fetch_add(1, Ordering::Relaxed) < 2 {
+            Err(Failure::wait(Duration::ZERO, "busy"))
+        } else {
+            Ok(())
+        })
+    };
+    work(client, stream, handler).await
+}
+
+async fn hold(client: &Client, stream: &str) -> Outcome {
+    let (own, out, calls) = (client.clone(), format!("{stream}:out"), AtomicU32::new(0));
+    let handler = move |delivery: Delivery| {
+        let is_refused = text(delivery.entry.get("tenant")) == "down" && calls.fetch_add(1, Ordering::Relaxed) == 0;
+        let (client, result) = (own.clone(), Append::to(&out).field("id", delivery.entry.id.to_string()));
+        async move {
+            if is_refused {
+                return Err(Failure::hold_tenant(HOUR, "HTTP 429"));
+            }
+            Ok(delivery.ack_with(&client, Batch::new().add(result)).await.map(drop)?)
+        }
+    };
+    work(client, stream, handler).await
 }
 
 async fn key_field(client: &Client, stream: &str) -> Outcome {

@@ -65,11 +65,12 @@ class Abilities(ClusterCase):
         self.assertEqual(ended.returncode, 0, ended.stderr)
         return ended.stdout.splitlines()
 
-    def work(self, stream, **choices):
+    def work(self, stream, meanwhile=lambda: None, **choices):
         """Runs a worker until the group has finished, and returns its output."""
         with ExitStack() as stack:
             options = {"env": self.environment, "stdout": subprocess.PIPE, "text": True}
             worker = launcher.start(stack, self.words(stream, **choices), self.folder / f"{stream}.log", **options)
+            meanwhile()
             wait_for("the last settlement", lambda: self.is_settled(stream) or worker.poll() is not None)
             worker.terminate()
             output = worker.communicate(timeout=60)[0]
@@ -85,6 +86,10 @@ class Abilities(ClusterCase):
 
     def fields(self, stream):
         return [fields for _, fields in self.redis.xrange(stream)]
+
+    def policy(self, stream):
+        words = self.command("XINFO", "POLICY", stream, "g")
+        return dict(zip(words[::2], words[1::2], strict=True))
 
     def test_the_table_has_these_rows_and_the_names_that_the_programs_use(self):
         table = (ROOT / "docs/reference/libraries.md").read_text().split("\n## Abilities\n")[1].split("\n## ")[0]
@@ -102,8 +107,7 @@ class Abilities(ClusterCase):
         """declaring a queue"""
         self.redis.xadd(stream, {"n": 1}, id="1-0")
         self.assertEqual(self.output(stream), ["true", "false"])
-        words = self.command("XINFO", "POLICY", stream, "g")
-        policy = dict(zip(words[::2], words[1::2], strict=True))
+        policy = self.policy(stream)
         self.assertEqual([policy["max-deliveries"], policy["dead-letter"]], [7, f"{stream}:dead"])
         self.assertEqual(self.redis.xreadgroup("g", "c", {stream: ">"}), [[stream, [("1-0", {"n": "1"})]]])
         self.redis.xack(stream, "g", "1-0")
@@ -124,6 +128,44 @@ class Abilities(ClusterCase):
         # The condition fails for the second entry, so nothing of its batch is stored.
         self.assertEqual((self.redis.hgetall(f"{stream}:view"), self.fields(f"{stream}:out")), ({"1": "done"}, [{"key": "a"}]))
         self.assertEqual([letter["dead-letter-id"] for letter in self.fields(f"{stream}:dead")], ["2-0"])
+
+    @for_each_library
+    def test_bulk(self, stream):
+        """bulk handlers, with an outcome for one entry"""
+        self.prepare(stream, 5, "MAXDELIVERIES", 1)
+        self.work(stream)
+        # Each call of up to three entries stores one result. The handler rejects entry 2, and fails as a whole if it has entry 4.
+        self.assertEqual(self.fields(f"{stream}:out"), [{"done": "1 3"}, {"done": "5"}])
+        letters = {letter["dead-letter-id"]: letter["dead-letter-reason"] for letter in self.fields(f"{stream}:dead")}
+        self.assertEqual((sorted(letters), letters["2-0"]), (["2-0", "4-0"], "invalid"))
+        self.assertIn("broken", letters["4-0"])
+
+    @for_each_library
+    def test_wait(self, stream):
+        """a wait that is no failure"""
+        self.prepare(stream, 2, "MAXDELIVERIES", 1, "MAXINFLIGHT", 1)
+        # The handler prints the delivery count. Entry 1 waits twice for no time, and entry 2 for more than a node allows.
+        self.assertEqual([line for line in self.work(stream) if line.startswith("1-0")], ["1-0 1"] * 3)
+        [letter] = self.fields(f"{stream}:dead")
+        self.assertEqual(letter["dead-letter-id"], "2-0")
+        self.assertIn("30 days", letter["dead-letter-reason"])
+
+    @for_each_library
+    def test_hold(self, stream):
+        """holding a tenant"""
+        self.prepare(stream, 0, "MAXDELIVERIES", 1, "FAIRBY", "tenant", "TENANTINFLIGHT", 1)
+        for n, tenant in enumerate(["down", "down", "up"], 1):
+            self.redis.xadd(stream, {"tenant": tenant}, id=f"{n}-0")
+
+        def resume_when_held():
+            wait_for("the hold", lambda: self.policy(stream)["in-backoff"] == 1)
+            self.redis.xadd(stream, {"tenant": "up"}, id="4-0")
+            wait_for("the other tenant", lambda: len(self.fields(f"{stream}:out")) >= 2)
+            self.command("XGROUP", "RESUME", stream, "g")
+
+        # The handler holds the tenant of entry 1 for an hour, once.
+        self.work(stream, meanwhile=resume_when_held)
+        self.assertEqual([fields["id"] for fields in self.fields(f"{stream}:out")], ["3-0", "4-0", "1-0", "2-0"])
 
     @for_each_library
     def test_key_field(self, stream):

@@ -17,9 +17,11 @@ from millstream import (
     Delivery,
     Options,
     Policy,
+    Reject,
     Retention,
     StreamChanges,
     TrimmedError,
+    Wait,
 )
 
 HOUR = 3600
@@ -68,6 +70,45 @@ def batch():
 
 def result():
     Consumer(client, stream, "g", project).run()
+
+
+def bulk():
+    def handler(deliveries):
+        done = []
+        for delivery in deliveries:
+            if delivery["n"] == "4":
+                raise RuntimeError("broken")
+            if delivery["n"] == "2":
+                delivery.fail(Reject("invalid"))
+            else:
+                done.append(delivery["n"])
+        return Batch().append(f"{stream}:out", {"done": " ".join(done)})
+
+    Consumer(client, stream, "g", handler, bulk=3).run()
+
+
+def wait():
+    calls = itertools.count()
+
+    def handler(delivery):
+        say(delivery.id, delivery.delivery_count)
+        if delivery["n"] == "2":
+            raise Wait(31 * 24 * HOUR, "closed")
+        if next(calls) < 2:
+            raise Wait(0, "busy")
+
+    Consumer(client, stream, "g", handler).run()
+
+
+def hold():
+    calls = itertools.count()
+
+    def handler(delivery):
+        if delivery["tenant"] == "down" and next(calls) == 0:
+            raise Wait(HOUR, "HTTP 429", hold_tenant=True)
+        return Batch().append(f"{stream}:out", {"id": str(delivery.id)})
+
+    Consumer(client, stream, "g", handler).run()
 
 
 def key_field():

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 
 import * as tracing from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
-import { Batch, Client, ConflictError, Delivery, jsonFields, optionsFromEnv, shutdownSignal, TrimmedError } from 'millstream-client';
+import { Batch, Client, ConflictError, Delivery, jsonFields, optionsFromEnv, Reject, shutdownSignal, TrimmedError, Wait } from 'millstream-client';
 
 const HOUR_MS = 3_600_000;
 const [, , ability, stream] = process.argv;
@@ -35,6 +35,30 @@ const abilities = {
     await printConflict(client.commit(batch));
   },
   result: () => work(project),
+  bulk: () => client.consumeBulk(stream, 'g', 3, (deliveries) => {
+    const done = [];
+    for (const delivery of deliveries) {
+      if (delivery.fields.n === '4') throw new Error('broken');
+      if (delivery.fields.n === '2') delivery.fail(new Reject('invalid'));
+      else done.push(delivery.fields.n);
+    }
+    return new Batch().append(`${stream}:out`, { done: done.join(' ') });
+  }, { signal: shutdownSignal() }),
+  wait() {
+    let calls = 0;
+    return work(({ id, deliveryCount, fields }) => {
+      say(id, deliveryCount);
+      if (fields.n === '2') throw new Wait(31 * 24 * HOUR_MS, 'closed');
+      if (calls++ < 2) throw new Wait(0, 'busy');
+    });
+  },
+  hold() {
+    let calls = 0;
+    return work(({ id, fields }) => {
+      if (fields.tenant === 'down' && calls++ === 0) throw new Wait(HOUR_MS, 'HTTP 429', { holdTenant: true });
+      return new Batch().append(`${stream}:out`, { id });
+    });
+  },
   async key_field() {
     const event = (order, type, ifKeyLastId) => client.append(stream, { order, type }, { ifKeyLastId });
     await client.setKeyField(stream, 'order');

@@ -58,6 +58,12 @@ func runAbility(ctx context.Context, ability, stream string) {
 			return project(stream, delivery), nil
 		}
 		check(client.Consume(ctx, stream, "g", handler, millstream.ConsumeOptions{}))
+	case "bulk":
+		bulk(ctx, client, stream)
+	case "wait":
+		waitTwice(ctx, client, stream)
+	case "hold":
+		holdOnce(ctx, client, stream)
 	case "key_field":
 		keyField(ctx, client, stream)
 	case "recurring":
@@ -117,6 +123,50 @@ func project(stream string, delivery millstream.Delivery) *millstream.Batch {
 	return millstream.NewBatch().
 		SetHashFields(stream+":view", millstream.Map{delivery.Get("n"): "done"}).
 		Append(stream+":out", millstream.Map{"key": "a"}, millstream.IfKeyLastID(millstream.Start))
+}
+
+func bulk(ctx context.Context, client *millstream.Client, stream string) {
+	handler := func(_ context.Context, deliveries []millstream.Delivery) (*millstream.Batch, error) {
+		var done []string
+		for _, delivery := range deliveries {
+			switch n := delivery.Get("n"); n {
+			case "4":
+				return nil, errors.New("broken")
+			case "2":
+				delivery.Fail(millstream.Reject(errors.New("invalid")))
+			default:
+				done = append(done, n)
+			}
+		}
+		return millstream.NewBatch().Append(stream+":out", millstream.Map{"done": strings.Join(done, " ")}), nil
+	}
+	check(client.ConsumeBulk(ctx, stream, "g", 3, handler, millstream.ConsumeOptions{}))
+}
+
+func waitTwice(ctx context.Context, client *millstream.Client, stream string) {
+	var calls atomic.Int32
+	handler := func(_ context.Context, delivery millstream.Delivery) (*millstream.Batch, error) {
+		fmt.Println(delivery.ID, delivery.DeliveryCount)
+		if delivery.Get("n") == "2" {
+			return nil, millstream.Wait(31*24*time.Hour, "closed")
+		}
+		if calls.Add(1) <= 2 {
+			return nil, millstream.Wait(0, "busy")
+		}
+		return nil, nil
+	}
+	check(client.Consume(ctx, stream, "g", handler, millstream.ConsumeOptions{}))
+}
+
+func holdOnce(ctx context.Context, client *millstream.Client, stream string) {
+	var calls atomic.Int32
+	handler := func(_ context.Context, delivery millstream.Delivery) (*millstream.Batch, error) {
+		if delivery.Get("tenant") == "down" && calls.Add(1) == 1 {
+			return nil, millstream.HoldTenant(time.Hour, "HTTP 429")
+		}
+		return millstream.NewBatch().Append(stream+":out", millstream.Map{"id": delivery.ID.String()}), nil
+	}
+	check(client.Consume(ctx, stream, "g", handler, millstream.ConsumeOptions{}))
 }
 
 func keyField(ctx context.Context, client *millstream.Client, stream string) {
