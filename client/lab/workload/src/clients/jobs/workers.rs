@@ -1,4 +1,4 @@
-//! Workers that acknowledge, fail, reject, release, extend or ignore jobs. During the drain they only acknowledge.
+//! Workers that acknowledge, fail, reject, release, extend or ignore jobs, or let them wait. During the drain they only acknowledge.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,6 +93,7 @@ impl Consumer {
             SettleAction::Extend => return self.decide(seen(result.id), result.token),
             SettleAction::Ack => drop(self.workload.jobs.lock().acknowledged.insert(seen(result.id))),
             SettleAction::Reject => self.workload.marks.mark("job_rejected"),
+            SettleAction::Wait => self.workload.marks.mark("job_waited"),
             _ => {}
         }
         None
@@ -109,9 +110,12 @@ impl Consumer {
             7 | 8 => SettleAction::Reject,
             9 => SettleAction::Release,
             10..13 => SettleAction::Extend,
+            13 => SettleAction::Wait,
             _ => SettleAction::Ack,
         };
-        Some(settlement(id, token, action))
+        // Only with these options does the policy have tenants.
+        let hold_tenant = action == SettleAction::Wait && self.workload.load.has_job_options && self.rng.one_in(2);
+        Some(pb::Settlement { hold_tenant, ..settlement(id, token, action) })
     }
 }
 
@@ -120,9 +124,10 @@ fn seen(id: Option<pb::EntryId>) -> Id {
 }
 
 fn settlement(Id { ms, seq }: Id, token: u64, action: SettleAction) -> pb::Settlement {
-    let has_reason = matches!(action, SettleAction::Fail | SettleAction::Reject);
+    let has_reason = matches!(action, SettleAction::Fail | SettleAction::Reject | SettleAction::Wait);
     let reason = if has_reason { format!("attempt {token}") } else { String::new() };
-    let delay_ms = (action == SettleAction::Fail && token.is_multiple_of(4)).then_some(token % 300);
+    let has_delay = action == SettleAction::Wait || (action == SettleAction::Fail && token.is_multiple_of(4));
+    let delay_ms = has_delay.then_some(token % 300);
     pb::Settlement {
         id: Some(pb::EntryId { ms, seq }),
         token,
