@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 mod backlogs;
+mod compaction;
 mod expectations;
 mod group_reads;
 mod key_field;
@@ -978,7 +979,8 @@ fn the_stories_are_complete() {
         story_of_holds(),
     ]
     .concat();
-    let (of_values, of_defaults) = (story_of_values(), upgrade::story_of_defaults());
+    let of_values = story_of_values();
+    let of_defaults = [upgrade::story_of_defaults(), compaction::story()].concat();
     let proposals = [&story, &of_users, &later, &of_values, &of_defaults].into_iter().flatten();
     let commands: BTreeSet<_> = proposals.map(|proposal| proposal.command.name()).collect();
     assert_eq!(commands, Command::NAMES.iter().copied().collect());

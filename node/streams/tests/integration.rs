@@ -3,6 +3,7 @@
 mod bounds;
 mod calendar;
 mod checkpoint_sizes;
+mod compaction;
 mod earlier_logs;
 mod formats;
 mod goldenscripts;

@@ -11,12 +11,12 @@ use crate::merges::node::{Node, Undo};
 use crate::model::random::Random;
 use crate::support::{Store, redis_command};
 
-fn name(stream: &str) -> StreamName {
+pub(crate) fn name(stream: &str) -> StreamName {
     stream.parse().unwrap()
 }
 
 /// All entries of a stream, or those of a key, read in pages.
-fn read(state: &State, blocks: &dyn Blocks, stream: &str, key: Option<&[u8]>, reverse: bool) -> Vec<Entry> {
+pub(crate) fn read(state: &State, blocks: &dyn Blocks, stream: &str, key: Option<&[u8]>, reverse: bool) -> Vec<Entry> {
     let (start, end, key) = (EntryId::MIN, EntryId::MAX, key.map(KeyHash::of));
     let mut query = RangeQuery { stream: name(stream), start, end, reverse, count: 700, key };
     state.check_history(&query).unwrap();
@@ -37,7 +37,7 @@ fn read(state: &State, blocks: &dyn Blocks, stream: &str, key: Option<&[u8]>, re
 }
 
 /// Compares the history of each key with a scan, and also that of the keys up to `keys` that have no entries.
-fn assert_indexed(state: &State, blocks: &dyn Blocks, stream: &str, keys: u64) {
+pub(crate) fn assert_indexed(state: &State, blocks: &dyn Blocks, stream: &str, keys: u64) {
     let mut expected: BTreeMap<_, _> = (0..keys).map(|key| (key.to_string().into_bytes(), Vec::new())).collect();
     for entry in read(state, blocks, stream, None, false) {
         if let Some((_, key)) = entry.fields.clone().iter().find(|(field, _)| *field == b"k") {
@@ -68,7 +68,7 @@ fn restart(node: &mut Node) {
     node.state = node.store.restore();
 }
 
-fn refusal(node: &mut Node, request: &str) -> Refusal {
+pub(crate) fn refusal(node: &mut Node, request: &str) -> Refusal {
     node.apply(redis_command(0, request)).outcome.unwrap_err()
 }
 

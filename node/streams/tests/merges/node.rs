@@ -8,6 +8,7 @@ use millstream_streams::*;
 
 use crate::support::{Store, redis_command, upgrade};
 
+#[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) log: Vec<Proposal>,
     pub(crate) state: State,
@@ -15,7 +16,7 @@ pub(crate) struct Node {
     pub(crate) store: Store,
     is_freezing: bool,
     /// What the last [`Node::undo`] could not restore.
-    pub(super) problems: Vec<String>,
+    pub(crate) problems: Vec<String>,
 }
 
 /// An interpreter whose only script is these requests.
