@@ -10,9 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use millstream_client::{
-    Append, Batch, Capacity, Client, ClientOptions, ConfigureStream, Consumer, Defaults, Delivery, Entry, EntryId,
-    ErrorReason, Failure, GroupPosition, Operation, Policy, Queue, Range, RecurringSchedule, Redrive, Retention,
-    Schedule, Tail,
+    Append, Batch, Capacity, Client, ClientOptions, Compaction, ConfigureStream, Consumer, Defaults, Delivery, Entry,
+    EntryId, ErrorReason, Failure, GroupPosition, Operation, Policy, Queue, Range, RecurringSchedule, Redrive,
+    Retention, Schedule, Tail, Tombstone,
 };
 use opentelemetry::context::FutureExt as _;
 use opentelemetry::trace::{Status, TraceContextExt, Tracer};
@@ -58,6 +58,7 @@ pub(crate) async fn run(ability: &str, stream: &str) -> Outcome {
         "wait" => wait(client, stream).await?,
         "hold" => hold(client, stream).await?,
         "key_field" => key_field(client, stream).await?,
+        "compaction" => compaction(client, stream).await?,
         "recurring" => recurring(client, stream).await?,
         "debounce" => {
             client.schedule(Schedule::after(stream, HOUR).name("index").field("n", "1")).await?;
@@ -201,6 +202,18 @@ async fn key_field(client: &Client, stream: &str) -> Outcome {
         println!("{}", history.try_collect::<Vec<_>>().await?.join(" "));
     }
     println!("{}", client.erase_key(stream, "7").await?);
+    Ok(())
+}
+
+async fn compaction(client: &Client, stream: &str) -> Outcome {
+    client.set_compaction(stream, None).await?;
+    println!("{}", client.get_compaction(stream).await?.compaction.is_none());
+    let tombstone = Tombstone::new("gone", "yes").lifetime(Duration::from_secs(1));
+    client.set_compaction(stream, Some(Compaction::new().tombstone(tombstone))).await?;
+    let settings = client.get_compaction(stream).await?.compaction.ok_or("no compaction")?;
+    let Tombstone { field, value, lifetime, .. } = settings.tombstone.ok_or("no tombstone")?;
+    let (keep, seconds) = (settings.keep.unwrap_or_default(), lifetime.unwrap_or_default().as_secs());
+    println!("{keep} {} {} {seconds}", field.escape_ascii(), value.escape_ascii());
     Ok(())
 }
 

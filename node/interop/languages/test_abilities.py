@@ -174,6 +174,15 @@ class Abilities(ClusterCase):
         self.assertEqual(self.fields(stream), [{"order": "8", "type": "placed"}])
 
     @for_each_library
+    def test_compaction(self, stream):
+        """the last entry of each key"""
+        self.command("XKEYFIELD", stream, "symbol", "MKSTREAM")
+        for fields in ({"symbol": "tea", "cents": 300}, {"symbol": "ink", "gone": "yes"}, {"symbol": "tea", "cents": 350}):
+            self.redis.xadd(stream, fields)
+        self.assertEqual(self.output(stream), ["true", "1 gone yes 1"])
+        wait_for("the cleaner", lambda: self.fields(stream) == [{"symbol": "tea", "cents": "350"}])
+
+    @for_each_library
     def test_recurring(self, stream):
         """recurring schedules"""
         self.prepare(stream)

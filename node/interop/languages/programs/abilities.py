@@ -11,6 +11,7 @@ from millstream import (
     Batch,
     Capacity,
     Client,
+    Compaction,
     ConflictError,
     Consumer,
     Defaults,
@@ -20,6 +21,7 @@ from millstream import (
     Reject,
     Retention,
     StreamChanges,
+    Tombstone,
     TrimmedError,
     Wait,
 )
@@ -124,6 +126,14 @@ def key_field():
     for after in (None, placed):
         say(*(entry["type"] for entry in client.history(stream, 7, after=after)))
     say(client.erase_key(stream, 7))
+
+
+def compaction():
+    client.set_compaction(stream, None)
+    say(client.get_compaction(stream).compaction is None)
+    client.set_compaction(stream, Compaction(tombstone=Tombstone(field="gone", value="yes", lifetime=1)))
+    settings = client.get_compaction(stream).compaction
+    say(settings.keep, settings.tombstone.field, settings.tombstone.value, int(settings.tombstone.lifetime))
 
 
 def recurring():

@@ -70,6 +70,13 @@ const abilities = {
     for (const after of [undefined, placed]) say(...(await take(client.history(stream, 7, { after }))).map(({ fields }) => fields.type));
     say(await client.eraseKey(stream, 7));
   },
+  async compaction() {
+    await client.setCompaction(stream, null);
+    say((await client.getCompaction(stream)).compaction === undefined);
+    await client.setCompaction(stream, { tombstone: { field: 'gone', value: 'yes', lifetimeMs: 1000 } });
+    const { keep, tombstone } = (await client.getCompaction(stream)).compaction;
+    say(keep, tombstone.field, tombstone.value, tombstone.lifetimeMs / 1000);
+  },
   async recurring() {
     const nightly = () => client.setRecurringSchedule(stream, 'nightly', { n: 1 }, { cron: '0 3 29 2 *', timeZone: 'Europe/Berlin' });
     say(await nightly());

@@ -66,6 +66,8 @@ func runAbility(ctx context.Context, ability, stream string) {
 		holdOnce(ctx, client, stream)
 	case "key_field":
 		keyField(ctx, client, stream)
+	case "compaction":
+		compaction(ctx, client, stream)
 	case "recurring":
 		recurring(ctx, client, stream)
 	case "debounce":
@@ -187,6 +189,15 @@ func keyField(ctx context.Context, client *millstream.Client, stream string) {
 		fmt.Println(strings.Join(kinds, " "))
 	}
 	fmt.Println(must(client.EraseKey(ctx, stream, "7")))
+}
+
+func compaction(ctx context.Context, client *millstream.Client, stream string) {
+	check(client.SetCompaction(ctx, stream, nil))
+	fmt.Println(must(client.GetCompaction(ctx, stream)).Compaction == nil)
+	tombstone := &millstream.Tombstone{Field: "gone", Value: "yes", Lifetime: time.Second}
+	check(client.SetCompaction(ctx, stream, &millstream.Compaction{Tombstone: tombstone}))
+	settings := must(client.GetCompaction(ctx, stream)).Compaction
+	fmt.Println(settings.Keep, settings.Tombstone.Field, settings.Tombstone.Value, settings.Tombstone.Lifetime.Seconds())
 }
 
 func recurring(ctx context.Context, client *millstream.Client, stream string) {
