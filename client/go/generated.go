@@ -287,7 +287,7 @@ type CompactionInfo struct {
 	// Up to this id, no key has more entries than it keeps. 0-0 at first.
 	CleanedID ID `pb:"cleaned_id"`
 
-	// The number of entries that compaction has deleted since it was turned on.
+	// The number of entries that compaction has deleted from the stream.
 	Deleted int64 `pb:"deleted"`
 
 	// The group that must finish entries before compaction can get further. Zero: there is none.

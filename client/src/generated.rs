@@ -1032,7 +1032,7 @@ pub struct CompactionInfo {
     pub compaction: Option<Compaction>,
     /// Up to this id, no key has more entries than it keeps. 0-0 at first.
     pub cleaned_id: EntryId,
-    /// The number of entries that compaction has deleted since it was turned on.
+    /// The number of entries that compaction has deleted from the stream.
     pub deleted: u64,
     /// The group that must finish entries before compaction can get further. `None`: there is none.
     pub waits_for_group: Option<String>,

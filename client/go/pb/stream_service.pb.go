@@ -3520,7 +3520,7 @@ type GetCompactionResponse struct {
 	Compaction *Compaction `protobuf:"bytes,2,opt,name=compaction,proto3" json:"compaction,omitempty"`
 	// Up to this id, no key has more entries than it keeps. 0-0 at first.
 	CleanedId *EntryId `protobuf:"bytes,3,opt,name=cleaned_id,json=cleanedId,proto3" json:"cleaned_id,omitempty"`
-	// The number of entries that compaction has deleted since it was turned on.
+	// The number of entries that compaction has deleted from the stream.
 	Deleted uint64 `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// The group that must finish entries before compaction can get further. Absent: there is none.
 	WaitsForGroup *string `protobuf:"bytes,5,opt,name=waits_for_group,json=waitsForGroup,proto3,oneof" json:"waits_for_group,omitempty"`

@@ -100,8 +100,7 @@ type StreamServiceClient interface {
 	GetKeyField(ctx context.Context, in *GetKeyFieldRequest, opts ...grpc.CallOption) (*GetKeyFieldResponse, error)
 	// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
 	// server deletes the others after the call, once all groups have finished them.
-	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
-	// the defaults.
+	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention.
 	SetCompaction(ctx context.Context, in *SetCompactionRequest, opts ...grpc.CallOption) (*SetCompactionResponse, error)
 	// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
 	// Errors: STREAM_NOT_FOUND.
@@ -391,8 +390,7 @@ type StreamServiceServer interface {
 	GetKeyField(context.Context, *GetKeyFieldRequest) (*GetKeyFieldResponse, error)
 	// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
 	// server deletes the others after the call, once all groups have finished them.
-	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
-	// the defaults.
+	// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention.
 	SetCompaction(context.Context, *SetCompactionRequest) (*SetCompactionResponse, error)
 	// Returns the compaction of a stream, and how far it has come (XINFO KEYFIELD).
 	// Errors: STREAM_NOT_FOUND.

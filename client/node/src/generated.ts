@@ -245,7 +245,7 @@ export interface CompactionInfo {
   compaction?: Compaction;
   /** Up to this id, no key has more entries than it keeps. 0-0 at first. */
   cleanedId?: EntryId;
-  /** The number of entries that compaction has deleted since it was turned on. */
+  /** The number of entries that compaction has deleted from the stream. */
   deleted: number;
   /** The group that must finish entries before compaction can get further. Absent: there is none. */
   waitsForGroup?: string;

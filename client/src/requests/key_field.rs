@@ -28,7 +28,7 @@ impl Client {
     /// Makes a stream with a key field keep only the last entries of each key. `None` keeps all entries from now on. The server deletes the
     /// others after the call, once all groups have finished them (XCOMPACT).
     ///
-    /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from the defaults.
+    /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention.
     pub async fn set_compaction(
         &self,
         stream: impl Into<String>,

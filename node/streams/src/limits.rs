@@ -273,9 +273,9 @@ pub const CLEANER_DOUBLINGS_MAX: u8 = 5;
 pub const CLEANER_GROWTH_ENTRIES_MIN: u64 = 10_000;
 pub const CLEANER_GROWTH_BYTES_MIN: u64 = 4 << 20;
 /// The work units of one step of the cleaner. Examining a record of the index costs one.
-pub const CLEANER_STEP_WORK: u64 = 50_000;
+pub const CLEANER_STEP_WORK: u64 = 25_000;
 /// The pages of the index that have about as many records, if the keys have few entries.
-pub const SEARCHED_PAGES_MAX: usize = 256;
+pub const SEARCHED_PAGES_MAX: usize = 160;
 /// The cost of reading a block for the cleaner in work units, and the bytes that cost another one.
 pub const CLEANED_BLOCK_WORK: u64 = 20;
 pub const CLEANED_BYTES_PER_WORK: u64 = 128;

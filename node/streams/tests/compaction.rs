@@ -237,6 +237,22 @@ fn a_stream_near_its_capacity_is_cleaned_without_a_pause() {
 }
 
 #[test]
+fn a_full_stream_gets_room_a_second_after_its_group_has_caught_up() {
+    let mut node = Node::new();
+    node.run("XKEYFIELD s k MKSTREAM; XCOMPACT s KEEP 1; XCAPACITY s MAXLEN 100; XGROUP CREATE s g 0; XGROUP CREATE s busy 0");
+    (0..100).for_each(|n| drop(node.run(&format!("XADD s * k {}", n.min(1)))));
+    node.run("XREADGROUP GROUP busy c STREAMS s >; XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >");
+    (0..20).for_each(|_| node.wait(40_000));
+    assert_eq!((length(&node), info(&node).waits_for), (100, Some("g".parse().unwrap())));
+    node.run("XREADGROUP GROUP g c NOACK STREAMS s >");
+    node.wait(1_010);
+    assert_eq!((length(&node), info(&node).waits_for), (100, Some("busy".parse().unwrap())));
+    node.run("XGROUP DESTROY s busy");
+    node.wait(1_010);
+    assert_eq!(length(&node), 2);
+}
+
+#[test]
 fn a_reader_learns_of_trims_but_not_of_compaction() {
     let mut node = Node::new();
     node.run("XKEYFIELD s k MKSTREAM; XCOMPACT s KEEP 1; XADD s 1 k a; XADD s 2 k a; XADD s 3 k a; XADD s 4 k b");
@@ -250,6 +266,8 @@ fn a_reader_learns_of_trims_but_not_of_compaction() {
         found[0].trimmed_id
     };
     assert_eq!((length(&node), trimmed_id(&mut node)), (2, None));
+    node.run("COPY s t; RENAME t s; XCOMPACT s OFF");
+    assert_eq!(trimmed_id(&mut node), None);
     node.run("XTRIM s MAXLEN 1");
     assert!(trimmed_id(&mut node).is_some());
 }
@@ -259,11 +277,16 @@ fn what_would_lose_the_last_entries_of_keys_is_refused() {
     let mut node = Node::new();
     let is_invalid = |node: &mut Node, request| matches!(refusal(node, request), Refusal::InvalidArgument { .. });
     node.run("XDEFAULTS SET s RETENTION MAXLEN 1 KEYFIELD k; XADD s * k a v 1");
-    assert!(is_invalid(&mut node, "XCOMPACT s KEEP 1"), "the retention comes from the defaults");
+    assert!(is_invalid(&mut node, "XCOMPACT s KEEP 1"));
     node.run("XDEFAULTS SET s RETENTION NONE; XDEFAULTS APPLY s 0; XCOMPACT s KEEP 1; XADD s * k b v 2");
     for request in ["XKEYFIELD s v", "XGROUP QUEUE s g DELETEFINISHED", "XCOMPACT s KEEP 1 TOMBSTONE k a"] {
         assert!(is_invalid(&mut node, request), "{request}");
     }
+    let retention = Some(Retention { max_length: Some(1), ..Retention::default() });
+    let (stream, idempotency_duration_s, idempotency_keys_max) = (name("s"), None, None);
+    let configure =
+        ConfigureStream { stream, create_stream: false, idempotency_duration_s, idempotency_keys_max, retention };
+    node.apply(configure.into()).outcome.unwrap_err();
     let offload = Offload::Configure(name("s"), LocalLimits { max_bytes: Some(0), max_age_ms: None });
     node.apply(offload.clone().into()).outcome.unwrap_err();
     node.run("XDEFAULTS SET s RETENTION MAXLEN 1 OFFLOAD KEEPBYTES 0 KEYFIELD v");
@@ -271,6 +294,9 @@ fn what_would_lose_the_last_entries_of_keys_is_refused() {
     assert!(applied.changes.len() == 3 && applied.changes.iter().all(|change| change.problem.is_some()), "{applied:?}");
     node.wait(5_000);
     assert_eq!(values(&node), ["1", "2"]);
+
+    node.run("XGROUP QUEUE jobs g DELETEFINISHED; XKEYFIELD jobs k");
+    assert!(is_invalid(&mut node, "XCOMPACT jobs KEEP 1"));
 
     node.run("XCOMPACT s OFF");
     node.apply(offload.into()).outcome.unwrap();
@@ -294,12 +320,25 @@ fn copies_renamed_streams_and_undone_mistakes_stay_compacted() {
 }
 
 #[test]
+fn an_undo_says_that_it_cannot_restore_the_compaction() {
+    let mut node = Node::new();
+    node.run("XKEYFIELD s k MKSTREAM; XCOMPACT s KEEP 1; XADD s * k a v 1; XADD s * k b v 1");
+    let mistake = node.run("DEL s").index;
+    node.run("XKEYFIELD s v MKSTREAM");
+    assert_eq!(node.undo(mistake), Ok(true));
+    settle(&mut node);
+    assert!(node.problems.iter().any(|problem| problem.contains("no longer compacted")), "{:?}", node.problems);
+    assert_eq!(length(&node), 2);
+}
+
+#[test]
 fn an_undo_says_that_keys_with_expired_tombstones_may_return() {
     let mut node = Node::new();
     node.run("XKEYFIELD s k MKSTREAM; XCOMPACT s KEEP 1 TOMBSTONE v gone LIFETIME 1; XADD s * k a v 1");
     let mistake = node.run("XTRIM s MAXLEN 0").index;
     node.run("XADD s * k a v gone");
     (0..3).for_each(|_| node.wait(2_000));
+    node.run("XCOMPACT s OFF");
     assert_eq!(node.undo(mistake), Ok(true));
     assert!(node.problems.iter().any(|problem| problem.contains("tombstones have expired")), "{:?}", node.problems);
 }

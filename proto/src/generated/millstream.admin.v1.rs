@@ -224,7 +224,8 @@ pub struct HealthFacts {
     /// The quotas that are nearly or completely used, as sentences for people.
     #[prost(string, repeated, tag = "37")]
     pub quota_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The groups that hold a stream far beyond its retention, or whose policy names a field that the entries lack, as sentences for people.
+    /// The groups that hold a stream far beyond its retention, hold its compaction up, or whose policy names a field that the entries lack, as
+    /// sentences for people.
     #[prost(string, repeated, tag = "38")]
     pub group_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

@@ -1686,7 +1686,7 @@ pub struct GetCompactionResponse {
     /// Up to this id, no key has more entries than it keeps. 0-0 at first.
     #[prost(message, optional, tag = "3")]
     pub cleaned_id: ::core::option::Option<EntryId>,
-    /// The number of entries that compaction has deleted since it was turned on.
+    /// The number of entries that compaction has deleted from the stream.
     #[prost(uint64, tag = "4")]
     pub deleted: u64,
     /// The group that must finish entries before compaction can get further. Absent: there is none.
@@ -2295,8 +2295,7 @@ pub mod stream_service_client {
         }
         /// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
         /// server deletes the others after the call, once all groups have finished them.
-        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
-        /// the defaults.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention.
         pub async fn set_compaction(
             &mut self,
             request: impl tonic::IntoRequest<super::SetCompactionRequest>,
@@ -2594,8 +2593,7 @@ pub mod stream_service_server {
         >;
         /// Makes a stream keep only the last entries of each value of its key field, or all entries again (XCOMPACT). The
         /// server deletes the others after the call, once all groups have finished them.
-        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention from
-        /// the defaults.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no key field, is offloaded, or has a retention.
         async fn set_compaction(
             &self,
             request: tonic::Request<super::SetCompactionRequest>,

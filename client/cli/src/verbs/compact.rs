@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use millstream_client::{Client, Compaction, CompactionInfo, Tombstone};
+use millstream_client::{Client, Compaction, CompactionInfo, StreamInfo, Tombstone};
 use millstream_text::duration;
 use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use serde_json::json;
 
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::{confirm, parse};
 
 /// Keeps only the last entries of each value of the key field, or shows how far that has come (XCOMPACT)
@@ -54,8 +54,27 @@ impl Compact {
         } else if off {
             client.set_compaction(&stream, None).await?;
         }
-        print(&client.get_compaction(stream).await?, out)
+        let info = client.get_compaction(&stream).await?;
+        if info.compaction.is_some() {
+            warn_of_missing_field(client, &stream).await?;
+        }
+        print(&info, out)
     }
+}
+
+/// With a misspelt key field, compaction would seem to work, and delete nothing.
+async fn warn_of_missing_field(client: &Client, stream: &str) -> Result<(), CliError> {
+    // A user who may only change settings cannot read entries.
+    let Ok(StreamInfo { last_entry: Some(entry), .. }) = client.get_stream(stream).await else { return Ok(()) };
+    if let Some(field) = client.get_key_field(stream).await?
+        && entry.get(&field).is_none()
+    {
+        say(format_args!(
+            "the newest entry lacks the key field {}; such entries are never deleted",
+            bytes_as_text(&field)
+        ));
+    }
+    Ok(())
 }
 
 /// Asks before entries go that the stream has kept so far.

@@ -586,6 +586,6 @@ class CompactionInfo:
     cleaned_id: EntryId | str | None = None
     """Up to this id, no key has more entries than it keeps. 0-0 at first. Returned as an EntryId."""
     deleted: int
-    """The number of entries that compaction has deleted since it was turned on."""
+    """The number of entries that compaction has deleted from the stream."""
     waits_for_group: str | None = None
     """The group that must finish entries before compaction can get further. None: there is none."""

@@ -16,7 +16,7 @@ impl Model {
         if let Some(compaction) = compaction {
             let key_field = stream.key_field.as_ref().ok_or_else(|| Refusal::NoKeyField { stream: name.clone() })?;
             let marks_by_key = compaction.tombstone.as_ref().is_some_and(|it| it.field == *key_field);
-            if marks_by_key || stream.config.retention.has_limit() && !stream.has_own_retention {
+            if marks_by_key || stream.config.retention.has_limit() {
                 return Err(invalid().into());
             }
         }

@@ -424,9 +424,6 @@ impl Model {
         after.set_policy(index, &SetPolicy { stream: stream.clone(), group: group.clone(), policy, update: None })?;
         let retention = Retention { max_length: Some(0), references: References::Acked, ..Retention::default() };
         if delete_finished && after.streams[&stream].config.retention != retention {
-            if after.streams[&stream].cleaner.is_some() {
-                return Err(invalid().into());
-            }
             let configure = ConfigureStream {
                 stream: stream.clone(),
                 create_stream: false,

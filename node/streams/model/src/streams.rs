@@ -228,6 +228,9 @@ impl Model {
         if retention.is_some_and(|retention| !capacity::fits(stream.capacity, retention)) {
             return Err(invalid().into());
         }
+        if stream.cleaner.is_some() && retention.is_some_and(|retention| retention.has_limit()) {
+            return Err(invalid().into());
+        }
         let before = stream.config;
         let config = &mut stream.config;
         config.idempotency_duration_s = idempotency_duration_s.unwrap_or(before.idempotency_duration_s);

@@ -81,6 +81,7 @@ impl ConfigureStream {
         let keyspace = &mut context.state.keyspace;
         let is_missing = keyspace.stream(&self.stream).is_none();
         if let Some(retention) = &self.retention {
+            keyspace.stream(&self.stream).map_or(Ok(()), |stream| stream.check_retention(retention))?;
             let own = keyspace.stream(&self.stream).map(|stream| stream.extensions().capacity);
             let by_default =
                 || keyspace.defaults.for_stream(&self.stream, None).capacity.filter(|_| self.create_stream);

@@ -79,7 +79,6 @@ impl DeclareQueue {
 
         let (found, of_group) = context.state.keyspace.find_group(stream, group)?;
         let (present, retention) = (of_group.policy().cloned().unwrap_or_default(), found.config().retention);
-        let is_compacted = found.entries.cleaner().is_some();
         let (own, mut defaults) = (Policy::clone(&self.options).or(present), Policy::clone(&self.defaults));
         // A dead letter would let the next entries of its key overtake it, so only the client may ask for that.
         if own.ordering_key.is_some() {
@@ -93,10 +92,6 @@ impl DeclareQueue {
 
         let only_unfinished = Retention { max_length: Some(0), references: References::Acked, ..Retention::default() };
         if self.delete_finished && retention != only_unfinished {
-            if is_compacted {
-                let problem = "the stream is compacted, and would lose the last entry of each key";
-                return Err(Refusal::invalid("delete_finished", problem).into());
-            }
             let configure = ConfigureStream {
                 stream: stream.clone(),
                 create_stream: false,

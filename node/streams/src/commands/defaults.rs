@@ -231,14 +231,9 @@ impl ApplyDefaults {
         new.retention = new.retention.map(|new| new.replacing(retention)).filter(|new| *new != retention);
         new.capacity.take_if(|new| *new == capacity);
         new.offload.take_if(|new| *new == offload);
-        if stream.entries.cleaner().is_some()
-            && let Some(new) = new.retention.take_if(|new| new.has_limit())
-        {
-            let problem = "the stream is compacted, and a retention would delete the last entries of keys";
-            let beyond = stream.estimate_beyond(&new, context.unix_ms());
-            note(Setting::Retention(beyond), retention.has_limit(), Some(&Refusal::invalid("retention", problem)));
-        }
-        let conflict = new.capacity.unwrap_or(capacity).check(&new.retention.unwrap_or(retention)).err();
+        let new_retention = new.retention.unwrap_or(retention);
+        let conflict =
+            stream.check_retention(&new_retention).and(new.capacity.unwrap_or(capacity).check(&new_retention)).err();
         if let Some(new) = &new.retention {
             note(
                 Setting::Retention(stream.estimate_beyond(new, context.unix_ms())),

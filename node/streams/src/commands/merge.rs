@@ -244,11 +244,12 @@ impl StreamMerge {
             merged.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, has_lost_group));
         }
         if let Some(compaction) = live.entries.compaction().or(self.compaction.as_ref()) {
-            if self.limits.is_some() {
-                return Err(changed("the compaction"));
+            if self.limits.is_some() || merged.config().retention.has_limit() {
+                return Err(changed("the compaction or the retention"));
             }
             merged.entries.set_compaction(Some(compaction));
         }
+        merged.entries.count_cleaned(live.entries.cleaned());
         merged.add_keys_and_schedule(&live);
         let (own, other) = (*merged.entries.counters(), live.entries.counters());
         let added = other

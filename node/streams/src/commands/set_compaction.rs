@@ -62,9 +62,9 @@ impl SetCompaction {
             let problem = "an offloaded stream cannot be compacted; turn offloading off until its entries are back";
             return Err(Refusal::invalid("compaction", problem));
         }
-        if stream.config().retention.has_limit() && !stream.extensions().has_own_retention {
-            let problem = "the stream has a retention that may come from the defaults, and that would delete the last entries of keys; \
-                           remove that retention, or set it for this stream";
+        if stream.config().retention.has_limit() {
+            let problem = "the stream has a retention, which would delete the last entries of keys; remove it with \
+                           `millstream configure --no-retention`";
             return Err(Refusal::invalid("compaction", problem));
         }
         Ok(())

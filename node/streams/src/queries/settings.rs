@@ -83,7 +83,7 @@ pub struct CompactionInfo {
     /// No key has more entries up to this id than it keeps.
     #[n(1)]
     pub cleaned_id: EntryId,
-    /// The entries that the cleaner has deleted since compaction was turned on.
+    /// The entries that compaction has deleted.
     #[n(2)]
     pub deleted: u64,
     /// The group that must finish entries before the cleaner can get further.
@@ -125,7 +125,7 @@ impl State {
         let compaction = entries.cleaner().map(|cleaner| CompactionInfo {
             settings: cleaner.settings.clone(),
             cleaned_id: cleaner.cleaned_id,
-            deleted: cleaner.deleted,
+            deleted: entries.cleaned().entries,
             waits_for: stream.group_holding_cleaner().cloned(),
         });
         let (index, length) = (entries.key_index(), entries.counters().length);

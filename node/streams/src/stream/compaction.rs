@@ -16,7 +16,8 @@
 use std::ops::ControlFlow;
 
 use super::Stream;
-use super::entries::key_index::cleaner::{Cleaner, Pass};
+use super::config::Retention;
+use super::entries::key_index::cleaner::{Cleaned, Cleaner, Pass};
 use super::entries::key_index::obsolete::Search;
 use super::entries::{BlockSpan, Entries};
 use super::trim::Verdict;
@@ -43,6 +44,15 @@ impl Stream {
                 "offload",
                 "a compacted stream cannot be offloaded; turn compaction off first",
             ));
+        }
+        Ok(())
+    }
+
+    /// Refuses a retention for a compacted stream.
+    pub(crate) fn check_retention(&self, retention: &Retention) -> Result<(), Refusal> {
+        if self.entries.cleaner().is_some() && retention.has_limit() {
+            let problem = "the stream is compacted, and would lose the last entries of keys; turn compaction off first";
+            return Err(Refusal::invalid("retention", problem));
         }
         Ok(())
     }
@@ -102,9 +112,7 @@ impl Stream {
         let Some(mut cleaner) = self.entries.key_index_mut().and_then(|index| index.cleaner.take()) else {
             return Ok(0);
         };
-        let length = self.entries.counters().length;
         let work = step(self, &mut cleaner);
-        cleaner.deleted += length - self.entries.counters().length;
         if let Some(index) = self.entries.key_index_mut() {
             index.cleaner = Some(cleaner);
         }
@@ -167,7 +175,7 @@ impl Stream {
             if pass.has_changed_keys()
                 && let Some(key) = self.entries.key_of(entry).filter(|key| pass.may_have_changed(*key))
             {
-                work += CLEANER_LOOKUP_WORK;
+                work += CLEANER_LOOKUP_WORK + keep;
                 if !self.entries.has_later(key, (entry.id(), pass.last_id), keep, blocks)? {
                     return Ok(Verdict::PassOver);
                 }
@@ -182,7 +190,9 @@ impl Stream {
             let before = *self.entries.counters();
             self.entries.delete_chosen(chosen, blocks)?;
             let after = self.entries.counters();
-            pass.count_deleted(before.length - after.length, before.bytes - after.bytes);
+            let (entries, bytes) = (before.length - after.length, before.bytes - after.bytes);
+            pass.count_deleted(entries, bytes);
+            self.entries.count_cleaned(Cleaned { entries, tombstones: 0 });
         }
         Ok(work)
     }
@@ -202,7 +212,7 @@ impl Stream {
                     cleaner.pass_tombstones(last);
                     break;
                 };
-                let (may_be_needed, mut needed) = (stream.may_be_needed(&block), None);
+                let (may_be_needed, mut needed, mut tombstones) = (stream.may_be_needed(&block), None, 0);
                 work += block_work(&block) + stream.groups.len() as u64;
                 let chosen = stream.entries.choose(block, blocks, |entry| {
                     let is_expired = (first..=last).contains(&entry.id()) && tombstone.matches(entry.packed());
@@ -213,12 +223,13 @@ impl Stream {
                         needed = Some(entry.id());
                         return Ok(Verdict::Stop);
                     }
-                    work += CLEANED_ENTRY_WORK;
-                    cleaner.deleted_tombstones += 1;
+                    tombstones += 1;
                     Ok(Verdict::Remove)
                 })?;
                 if let Some(chosen) = chosen {
                     stream.entries.delete_chosen(chosen, blocks)?;
+                    stream.entries.count_cleaned(Cleaned { entries: tombstones, tombstones });
+                    work += CLEANED_ENTRY_WORK * tombstones;
                 }
                 if let Some(needed) = needed {
                     cleaner.pass_tombstones(needed.prev().unwrap_or_default());
@@ -231,14 +242,19 @@ impl Stream {
         })
     }
 
-    /// The group with the oldest unfinished entry, if the cleaner has not come further than that entry. It visits each group.
+    /// A group that has not read beyond the cleaned entries, or else one that refers to the first spared entry. It visits each group.
     pub(crate) fn group_holding_cleaner(&self) -> Option<&GroupName> {
-        let next = self.entries.spans_from(self.entries.cleaner()?.cleaned_id.next()?).next()?;
-        let finished_up_to = self.groups.iter().map(|(name, group)| {
-            let first_pending = group.pending().iter_from(EntryId::MIN).next().and_then(|pending| pending.id.prev());
-            (first_pending.into_iter().fold(group.unread_after(), EntryId::min), name)
-        });
-        finished_up_to.min().filter(|(id, _)| *id < next.last).map(|(_, name)| name)
+        let last_id = self.entries.last_live()?;
+        let cleaner = self.entries.cleaner().filter(|cleaner| cleaner.cleaned_id < last_id)?;
+        let (name, slowest) = self.groups.iter().min_by_key(|(_, group)| group.position().last_id())?;
+        if slowest.position().last_id() <= cleaner.cleaned_id {
+            return Some(name);
+        }
+        let spared = cleaner.first_spared()?;
+        let mut groups = self.groups.iter();
+        groups
+            .find(|(_, group)| group.pending().get(spared).is_some() || group.unread_after() < spared)
+            .map(|(name, _)| name)
     }
 }
 

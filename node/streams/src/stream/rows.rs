@@ -34,7 +34,7 @@ row_kind! {
         "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after",
         "extensions.has_lost_group", "extensions.has_own_retention", "tracks_finished",
         "key_index", "key_index.incarnation", "key_index.field", "key_index.indexing", "key_index.buffer", "key_index.run",
-        "key_index.cleaner",
+        "key_index.cleaner", "key_index.cleaned",
     ]
 }
 

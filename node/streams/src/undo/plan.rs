@@ -233,24 +233,13 @@ impl Planner {
             let limits_of = |stream: &Stream| stream.entries.segments().map(|segments| segments.limits);
             merge.limits =
                 live.and_then(limits_of).or_else(|| limits_of(lost)).filter(|it| *it != LocalLimits::default());
-            let live_cleaner = live.and_then(|live| live.entries.cleaner());
-            if live_cleaner.is_some() && merge.limits.is_some() {
-                return Err(
-                    "the lost stream was offloaded, and the present one is compacted; turn compaction off".to_owned()
-                );
-            }
-            let has_same_key_field = live
-                .and_then(|live| live.entries.key_field())
-                .is_none_or(|field| lost.entries.key_field() == Some(field));
-            if is_deletion && has_same_key_field && merge.limits.is_none() {
-                merge.compaction = lost.entries.compaction().cloned();
-            }
-            let same_cleaner = if is_deletion { None } else { lost.entries.cleaner() };
-            let expired_before = same_cleaner.map_or(0, |cleaner| cleaner.deleted_tombstones);
-            if live_cleaner.is_some_and(|cleaner| expired_before < cleaner.deleted_tombstones) {
-                let problem = "tombstones have expired since the mistake, so keys that they have deleted may return";
-                plan.problems.push(problem.to_owned());
-            }
+            merge.compaction = settings::restore_compaction(
+                loss,
+                lost,
+                live,
+                (merge.limits.is_some(), config.retention),
+                &mut plan.problems,
+            )?;
             merge.config = Some(config).filter(|config| live.is_none_or(|live| live.config() != config));
             merge.copied = Some((new.last_id, last_id));
             merge.entries_added = if is_deletion { old.entries_added } else { 0 };

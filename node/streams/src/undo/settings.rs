@@ -7,6 +7,7 @@ use crate::stream::config::{Retention, StreamConfig};
 use crate::stream::counters::Counters;
 use crate::stream::references::References;
 use crate::stream::trim::{TrimPolicy, TrimThreshold};
+use crate::types::compaction::Compaction;
 
 /// A producer that has not trimmed for this many milliseconds counts as corrected.
 const RECENT_MS: u64 = 10_000;
@@ -34,6 +35,42 @@ pub fn describe_retention(
     })
 }
 
+/// The compaction that returns with a deleted stream. `is_offloaded` and `retention` describe the merged stream. The error is a conflict.
+pub(super) fn restore_compaction(
+    loss: &Loss,
+    lost: &Stream,
+    live: Option<&Stream>,
+    (is_offloaded, retention): (bool, Retention),
+    problems: &mut Vec<String>,
+) -> Result<Option<Compaction>, String> {
+    let (is_deletion, live) = (loss.damage.effect.is_deletion(), live.map(|live| &live.entries));
+    let expired_before = if is_deletion { 0 } else { lost.entries.cleaned().tombstones };
+    if live.is_some_and(|live| expired_before < live.cleaned().tombstones) {
+        problems
+            .push("tombstones have expired since the mistake, so keys that they have deleted may return".to_owned());
+    }
+    if live.is_some_and(|live| live.compaction().is_some()) {
+        if is_offloaded {
+            return Err(
+                "the lost stream was offloaded, and the present one is compacted; turn compaction off".to_owned()
+            );
+        }
+        return Ok(None);
+    }
+    if !is_deletion || lost.entries.compaction().is_none() {
+        return Ok(None);
+    }
+    if is_offloaded
+        || retention.has_limit()
+        || live.and_then(|live| live.key_field()).is_some_and(|it| lost.entries.key_field() != Some(it))
+    {
+        let problem = "the stream is no longer compacted, because the present one is offloaded, or has a retention or another key field";
+        problems.push(problem.to_owned());
+        return Ok(None);
+    }
+    Ok(lost.entries.compaction().cloned())
+}
+
 /// The settings, and the retention that they lack. `merged` has the length, the size and the first id after the merge.
 pub(super) fn choose(
     loss: &Loss,
@@ -46,7 +83,8 @@ pub(super) fn choose(
     if loss.damage.effect.is_deletion() {
         let by_default = state.keyspace.defaults.for_stream(&loss.damage.key, None).retention.unwrap_or_default();
         let is_own = config.retention != by_default || live.is_some_and(|it| it.extensions().has_own_retention);
-        let retention = if is_own { config.retention } else { lost.config().retention };
+        let is_compacted = live.is_some_and(|live| live.entries.compaction().is_some());
+        let retention = if is_own || is_compacted { config.retention } else { lost.config().retention };
         let is_default = StreamConfig { retention: Retention::default(), ..config } == state.keyspace.built_in.into();
         config = StreamConfig { retention, ..if is_default { *lost.config() } else { config } };
     }

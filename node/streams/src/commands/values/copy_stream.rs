@@ -4,6 +4,7 @@ use crate::commands::common::apply::{Context, Stop};
 use crate::limits::{COPIED_ENTRIES_MAX, COPIED_STREAM_BYTES_MAX};
 use crate::stream::config::{Extensions, StreamConfig};
 use crate::stream::counters::Counters;
+use crate::stream::entries::key_index::cleaner::Cleaned;
 use crate::stream::group::Group;
 use crate::types::blob::Blob;
 use crate::types::compaction::Compaction;
@@ -23,6 +24,7 @@ pub(super) struct StreamCopy {
     extensions: Extensions,
     key_field: Option<Blob>,
     compaction: Option<Compaction>,
+    cleaned: Cleaned,
     groups: Vec<(GroupName, Group)>,
     memory_bytes: u64,
 }
@@ -36,6 +38,7 @@ impl StreamCopy {
         let counters = *stream.entries.counters();
         let (config, extensions) = (*stream.config(), stream.extended_settings().unwrap_or_default());
         let (key_field, compaction) = (stream.entries.key_field().cloned(), stream.entries.compaction().cloned());
+        let cleaned = stream.entries.cleaned();
         let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumers().count()).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
         Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
@@ -53,7 +56,7 @@ impl StreamCopy {
             .collect();
         groups.iter().for_each(|_| _ = keyspace.next_incarnation());
         let memory_bytes = counters.bytes + ITEM_BYTES * (counters.length + in_groups);
-        Ok(StreamCopy { entries, counters, config, extensions, key_field, compaction, groups, memory_bytes })
+        Ok(StreamCopy { entries, counters, config, extensions, key_field, compaction, cleaned, groups, memory_bytes })
     }
 
     /// Creates the stream, whose key must not exist.
@@ -64,6 +67,7 @@ impl StreamCopy {
         keyspace.set_key_field(name, self.key_field.as_ref());
         let mut stream = keyspace.stream_or_create(name, None);
         stream.entries.set_compaction(self.compaction.as_ref());
+        stream.entries.count_cleaned(self.cleaned);
         stream.set_config(self.config);
         stream.change_extensions(|extensions| *extensions = self.extensions);
         self.entries.iter().for_each(|entry| stream.entries.append_copy(entry.id, &entry.fields));

@@ -25,7 +25,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use self::key_index::buffer::Buffer;
-use self::key_index::cleaner::Cleaner;
+use self::key_index::cleaner::{Cleaned, Cleaner};
 use self::key_index::obsolete::ObsoleteIds;
 use self::key_index::record::{Indexing, PageRow, Record};
 use self::segment_records::Segments;
@@ -84,6 +84,7 @@ pub(crate) struct KeyIndex {
     run: Run,
     /// Set if the stream is compacted.
     pub(crate) cleaner: Option<Box<Cleaner>>,
+    cleaned: Cleaned,
     /// The entries that the present pass of the cleaner is going to delete.
     pub(crate) obsolete: ObsoleteIds,
 }
@@ -493,8 +494,7 @@ impl Entries {
     /// For counters that come from elsewhere: if entries are missing, any id before the first entry may have been trimmed.
     fn assume_trimmed(&mut self) {
         let Counters { length, entries_added, first_id, last_id, .. } = self.counters;
-        let compacted = self.cleaner().map_or(0, |cleaner| cleaner.deleted);
-        if length.saturating_add(compacted) < entries_added {
+        if length.saturating_add(self.cleaned().entries) < entries_added {
             let last = if length == 0 { last_id } else { first_id.prev().unwrap_or_default() };
             self.trimmed_id = self.trimmed_id.max(last);
         }

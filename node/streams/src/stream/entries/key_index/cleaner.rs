@@ -34,11 +34,16 @@ pub(crate) struct Cleaner {
     /// A group has referred to an expired tombstone, so the next attempt waits until this time.
     #[n(6)]
     tombstones_retry_ms: u64,
-    /// The entries that it has deleted, and the expired tombstones among them.
-    #[n(7)]
-    pub(crate) deleted: u64,
-    #[n(8)]
-    pub(crate) deleted_tombstones: u64,
+}
+
+/// What cleaners have deleted from a stream. It outlasts them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Cleaned {
+    #[n(0)]
+    pub(crate) entries: u64,
+    /// The expired tombstones among those entries.
+    #[n(1)]
+    pub(crate) tombstones: u64,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -64,15 +69,18 @@ pub(crate) struct Pass {
 /// The time between two passes.
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
 struct Pause {
-    /// By the state's clock.
+    /// The end of the last pass, by the state's clock.
     #[n(0)]
-    until_ms: u64,
+    since_ms: u64,
     /// What the last pass has left.
     #[n(1)]
     size: Size,
     /// The passes in a row that have achieved nothing, because groups have held them up.
     #[n(2)]
     idle_passes: u8,
+    /// That of the last pass.
+    #[n(3)]
+    first_spared: Option<EntryId>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
@@ -134,8 +142,7 @@ impl Pass {
 }
 
 impl Cleaner {
-    /// It examines the whole stream again, and continues the counters of `earlier`.
-    pub(super) fn new(settings: Compaction, earlier: Option<&Cleaner>) -> Cleaner {
+    pub(super) fn new(settings: Compaction) -> Cleaner {
         Cleaner {
             settings,
             cleaned_id: EntryId::MIN,
@@ -144,8 +151,6 @@ impl Cleaner {
             tombstones_after: EntryId::MIN,
             expiries: Vec::new(),
             tombstones_retry_ms: 0,
-            deleted: earlier.map_or(0, |earlier| earlier.deleted),
-            deleted_tombstones: earlier.map_or(0, |earlier| earlier.deleted_tombstones),
         }
     }
 
@@ -169,10 +174,7 @@ impl Cleaner {
             self.schedule_expiry(now_ms);
         }
         let idle_passes = if has_advanced || pass.has_deleted { 0 } else { self.pause.idle_passes.saturating_add(1) };
-        // A pass reads the whole index, so a large stream waits longer.
-        let pause_ms =
-            (CLEANER_PAUSE_MS << idle_passes.min(CLEANER_DOUBLINGS_MAX)) + pass.size.length / CLEANER_ENTRIES_PER_MS;
-        self.pause = Pause { until_ms: now_ms.saturating_add(pause_ms), size: pass.size, idle_passes };
+        self.pause = Pause { since_ms: now_ms, size: pass.size, idle_passes, first_spared: pass.first_spared };
     }
 
     /// The tombstones up to the cleaned id are now the only entries of their keys, so their time begins.
@@ -186,6 +188,11 @@ impl Cleaner {
         // Expired ones remain while a group refers to a tombstone. The last of them stands for all.
         let expired = self.expiries.partition_point(|(_, due_ms)| *due_ms <= now_ms);
         self.expiries.drain(..expired.saturating_sub(1));
+    }
+
+    /// The first obsolete entry that the last pass has left, because a group referred to it.
+    pub(crate) fn first_spared(&self) -> Option<EntryId> {
+        self.pause.first_spared
     }
 
     /// Returns true if the passes have achieved nothing for about a minute or more.
@@ -209,7 +216,16 @@ impl Cleaner {
         let Size { length, bytes } = self.pause.size;
         let is_urgent = has_grown(counters.length, length, CLEANER_GROWTH_ENTRIES_MIN, capacity.max_length)
             || has_grown(counters.bytes, bytes, CLEANER_GROWTH_BYTES_MIN, capacity.max_bytes);
-        Some(if is_urgent { 0 } else { self.pause.until_ms })
+        let pause_ms = if is_urgent {
+            0
+        } else if capacity.reached(counters.length, counters.bytes, 0).is_some() {
+            // A full stream cannot grow, and a group may finish its entries at any time.
+            CLEANER_PAUSE_MS
+        } else {
+            // A pass reads the whole index, so a large stream waits longer.
+            (CLEANER_PAUSE_MS << self.pause.idle_passes.min(CLEANER_DOUBLINGS_MAX)) + length / CLEANER_ENTRIES_PER_MS
+        };
+        Some(self.pause.since_ms.saturating_add(pause_ms))
     }
 
     /// When the next tombstones may be deleted, by the state's clock.

@@ -20,7 +20,7 @@ use std::ops::ControlFlow;
 
 use self::buffer::Buffer;
 pub(crate) use self::buffer::JournalKey;
-use self::cleaner::Cleaner;
+use self::cleaner::{Cleaned, Cleaner};
 use self::obsolete::ObsoleteIds;
 pub(crate) use self::obsolete::ObsoleteKey;
 use self::record::{Indexing, Record, Update};
@@ -139,13 +139,27 @@ impl Entries {
         self.cleaner().map(|cleaner| &cleaner.settings)
     }
 
+    pub(crate) fn cleaned(&self) -> Cleaned {
+        self.key_index().map(|index| index.cleaned).unwrap_or_default()
+    }
+
+    /// Counts what compaction has deleted from this stream, or from the one that it continues.
+    pub(crate) fn count_cleaned(&mut self, Cleaned { entries, tombstones }: Cleaned) {
+        if 0 < entries
+            && let Some(KeyIndex { cleaned, .. }) = self.key_index_mut()
+        {
+            cleaned.entries += entries;
+            cleaned.tombstones += tombstones;
+        }
+    }
+
     /// Turns compaction on or off, or changes it. Returns false if nothing changes, as in a stream without a key field.
     pub(crate) fn set_compaction(&mut self, compaction: Option<&Compaction>) -> bool {
         if self.compaction() == compaction {
             return false;
         }
         let Some(index) = self.key_index_mut() else { return false };
-        index.cleaner = compaction.map(|settings| Box::new(Cleaner::new(settings.clone(), index.cleaner.as_deref())));
+        index.cleaner = compaction.map(|settings| Box::new(Cleaner::new(settings.clone())));
         true
     }
 
@@ -172,7 +186,7 @@ impl Entries {
         let indexing = (0 < self.counters.length).then(Indexing::default);
         let new = new.map(|(field, incarnation)| {
             let (buffer, run, obsolete) = (Buffer::default(), Run::new(incarnation), ObsoleteIds::default());
-            Box::new(KeyIndex { field, indexing, buffer, run, cleaner: None, obsolete })
+            Box::new(KeyIndex { field, indexing, buffer, run, cleaner: None, cleaned: Cleaned::default(), obsolete })
         });
         self.dirty_head = true;
         std::mem::replace(&mut self.key_index, new).map(|old| old.incarnation())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 use super::buffer::{Buffer, BufferHead, JournalKey};
-use super::cleaner::Cleaner;
+use super::cleaner::{Cleaned, Cleaner};
 use super::obsolete::{ObsoleteIds, ObsoleteKey};
 use super::record::Indexing;
 use super::run::{PageKey, RunHead};
@@ -31,6 +31,9 @@ pub(crate) struct KeyIndexHead {
     run: RunHead,
     #[n(5)]
     cleaner: Option<Box<Cleaner>>,
+    /// `None` until compaction has deleted an entry.
+    #[n(6)]
+    cleaned: Option<Cleaned>,
 }
 
 impl KeyIndex {
@@ -43,6 +46,7 @@ impl KeyIndex {
             buffer: self.buffer.head(),
             run: self.run.head(),
             cleaner: self.cleaner.clone(),
+            cleaned: Some(self.cleaned).filter(|cleaned| *cleaned != Cleaned::default()),
         }
     }
 
@@ -72,11 +76,18 @@ impl KeyIndex {
     }
 
     /// Starts to restore with the head. The other rows are added later, in the order of their keys.
-    pub(crate) fn restore(
-        KeyIndexHead { incarnation, field, indexing, buffer, run, cleaner }: KeyIndexHead,
-    ) -> KeyIndex {
+    pub(crate) fn restore(head: KeyIndexHead) -> KeyIndex {
+        let KeyIndexHead { incarnation, field, indexing, buffer, run, cleaner, cleaned } = head;
         let (buffer, run) = (Buffer::restore(buffer), Run::restore(incarnation, run));
-        KeyIndex { field, indexing, buffer, run, cleaner, obsolete: ObsoleteIds::default() }
+        KeyIndex {
+            field,
+            indexing,
+            buffer,
+            run,
+            cleaner,
+            cleaned: cleaned.unwrap_or_default(),
+            obsolete: ObsoleteIds::default(),
+        }
     }
 
     pub(crate) fn restore_block(&mut self, first: EntryId, row: IndexRow) -> Result<(), DecodeError> {
