@@ -14,6 +14,7 @@ pub(crate) mod obsolete;
 pub(super) mod record;
 mod rows;
 mod run;
+mod search;
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::ControlFlow;

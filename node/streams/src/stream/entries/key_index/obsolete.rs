@@ -1,19 +1,16 @@
-//! Finds the *obsolete* entries of a compacted stream in its key index: those whose keys have enough later entries.
+//! The list of the *obsolete* entries of a compacted stream: those whose keys have enough later entries.
 //!
-//! The index has them in the order of their keys, and the cleaner needs them in the order of their ids. So each step of the search sorts
-//! its ids, and stores them in short lists. Taking the first ids of all lists then merges them. An id takes about 3 bytes.
-
-use std::ops::ControlFlow;
+//! The index has them in the order of their keys, and the cleaner needs them in the order of their ids. So each step of the
+//! [search](super::search) sorts its ids, and stores them in short lists. Taking the first ids of all lists then merges them. An id takes
+//! about 3 bytes.
 
 use minicbor::{Decode, Encode};
 
 use super::record::Record;
-use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
-use crate::limits::{CLEANER_STEP_WORK, SEARCHED_PAGES_MAX};
-use crate::stream::entries::KeyIndex;
+use crate::limits::CLEANER_STEP_WORK;
 use crate::types::blob::Blob;
 use crate::types::entry_id::EntryId;
 use crate::types::key_hash::KeyHash;
@@ -114,71 +111,14 @@ impl ObsoleteIds {
 pub(crate) struct Search {
     /// The greatest record that it has not examined.
     #[n(0)]
-    next: Record,
+    pub(super) next: Record,
     /// The later entries of that key.
     #[n(1)]
-    later: u64,
+    pub(super) later: u64,
 }
 
 impl Search {
     pub(crate) fn new() -> Search {
         Search { next: Record { key: KeyHash { high: u64::MAX, low: u64::MAX }, id: EntryId::MAX }, later: 0 }
-    }
-}
-
-impl KeyIndex {
-    /// Continues a search among the entries from `first` to `last`, each of whose keys keeps `keep` entries. Returns where it must
-    /// continue, if anywhere, and the work units.
-    pub(crate) fn search_obsolete(
-        &mut self,
-        start: Search,
-        (first, last): (EntryId, EntryId),
-        keep: u64,
-        blocks: &dyn Blocks,
-    ) -> Result<(Option<Search>, u64), BlockError> {
-        let keep = if crate::mutant!(CleanerDeletesLastEntry) { keep - 1 } else { keep };
-        let (mut search, mut work, mut ids) = (start, 0, Vec::new());
-        let flow = self.visit_backwards(start.next, blocks, |record, exists| {
-            let later = if record.key == search.next.key { search.later } else { 0 };
-            search = Search { next: record, later };
-            if CLEANER_STEP_WORK <= work {
-                return ControlFlow::Break(());
-            }
-            work += 1;
-            if exists && (first..=last).contains(&record.id) {
-                if keep <= later {
-                    ids.push(record.id);
-                }
-                search.later += 1;
-            }
-            ControlFlow::Continue(())
-        })?;
-        ids.sort_unstable();
-        self.obsolete.add(&ids);
-        Ok((if flow.is_break() { Some(search) } else { None }, work))
-    }
-
-    /// The stored blocks that the next step of a search probably reads.
-    pub(crate) fn blocks_for_search(&self, search: Search) -> Vec<(BlockKey, u32)> {
-        self.run.blocks_up_to(search.next, SEARCHED_PAGES_MAX).collect()
-    }
-
-    /// Passes the records from `last` down to `visit`, each with false if the buffer has its deletion.
-    fn visit_backwards(
-        &self,
-        last: Record,
-        blocks: &dyn Blocks,
-        mut visit: impl FnMut(Record, bool) -> ControlFlow<()>,
-    ) -> Result<ControlFlow<()>, BlockError> {
-        let (added, removed) = self.buffer.updates_up_to(last);
-        let (mut added, mut removed) = (added.rev().peekable(), removed.rev().peekable());
-        let in_run = self.run.visit_backwards(last, blocks, |record| {
-            while let Some(later) = added.next_if(|added| record < *added) {
-                visit(later, true)?;
-            }
-            while removed.next_if(|removed| record < *removed).is_some() {}
-            visit(record, removed.peek() != Some(&record))
-        })?;
-        Ok(if in_run.is_break() { in_run } else { added.try_for_each(|record| visit(record, true)) })
     }
 }
