@@ -117,8 +117,8 @@ impl Account {
         let keys = describe::keys_of(found, request).unwrap_or_default();
         let keys = || keys.iter().map(|key| &key[..]);
         self.check_request(found, request.get(1).map(|first| &**first), keys())?;
-        // A declaration stands for several commands, and need not name its dead-letter stream.
-        if found.name == "xgroup|queue"
+        // A declaration stands for several commands, and need not name its dead-letter stream. XCOMPACT also needs XKEYFIELD.
+        if matches!(found.name, "xgroup|queue" | "xcompact")
             && let Ok(Call::Execute(operation)) = dispatch::parse(found, request, DEFAULT_DB)
         {
             operation.commands.iter().try_for_each(|command| self.check_parts(command))?;
