@@ -102,14 +102,19 @@ pub(crate) fn info(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
 
 pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
-        Ok(Reply::Answer(Answer::KeyField(info))) => encode::map(vec![
-            ("field", info.field.as_deref().map_or(Resp::Null, encode::bulk)),
-            ("ready", integer((info.field.is_some() && info.indexed.is_none()).into())),
-            ("indexed", optional(info.indexed)),
-            ("length", integer(info.length)),
-            ("index-bytes", integer(info.index_bytes)),
-            ("compaction", info.compaction.as_deref().map_or(Resp::Null, describe_compaction)),
-        ]),
+        Ok(Reply::Answer(Answer::KeyField(info))) => {
+            let mut fields = vec![
+                ("field", info.field.as_deref().map_or(Resp::Null, encode::bulk)),
+                ("ready", integer((info.field.is_some() && info.indexed.is_none()).into())),
+                ("indexed", optional(info.indexed)),
+                ("length", integer(info.length)),
+                ("index-bytes", integer(info.index_bytes)),
+            ];
+            if let Some(compaction) = &info.compaction {
+                fields.push(("compaction", describe_compaction(compaction)));
+            }
+            encode::map(fields)
+        }
         Ok(_) => encode::mismatched(),
         Err(refusal) => encode::refused(refusal),
     }
