@@ -42,6 +42,10 @@ SAMPLES = [
     # The test adds a new session for each form.
     ("CloseSession", {"session_id": 1}),
     ("SetKeyField", S | {"key_field": b"customer", "create_stream": True}),
+    ("SetCompaction", S | {"compaction": {"keep": 100}}),
+    ("GetCompaction", S),
+    # A compacted stream cannot get a retention.
+    ("SetCompaction", S),
     ("ConfigureStream", S | {"idempotency_keys_max": 500, "retention": {"max_length": 1000}}),
     ("SetCapacity", S | {"capacity": {"max_bytes": 2**53 + 1}}),
     *[("Append", append(ms)) for ms in range(1, 7)],
@@ -54,8 +58,6 @@ SAMPLES = [
     ("GetStream", S),
     ("GetCapacity", S),
     ("GetKeyField", S),
-    ("SetCompaction", S | {"compaction": {"keep": 100}}),
-    ("GetCompaction", S),
     ("ListStreams", {"prefix": "ord"}),
     ("CreateGroup", G | {"position": {"end": True}}),
     ("SetGroupPosition", G | {"position": {"after": {}}, "entries_read": 0}),
