@@ -48,7 +48,7 @@ impl Group {
     }
 
     /// Why an entry that is back from a wait must not be delivered. Waits use up no deliveries, so only its deadline ends them. That
-    /// includes a redriven entry, which could otherwise hold its tenant for ever, and so keep the later entries from expiring.
+    /// includes a redriven entry, which could otherwise hold its tenant forever, and so keep the later entries from expiring.
     pub(crate) fn expiry_after_wait(
         &self,
         id: EntryId,
