@@ -70,6 +70,11 @@ impl Timer {
     pub fn appends(&self) -> bool {
         matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_) | Timer::KeyIndex(_))
     }
+
+    /// Returns true if the timer rewrites stored blocks, megabytes at a time, and no client waits for that.
+    pub fn rewrites(&self) -> bool {
+        matches!(self, Timer::KeyIndex(_) | Timer::Cleaning(_) | Timer::Tombstones(_))
+    }
 }
 
 /// Timers by their deadlines, in milliseconds of the state's clock. The owner of a timer remembers its deadline.

@@ -5,6 +5,9 @@
 //! fewer bytes per second the less memory is left, so writes slow down and do not stop. Each class of sizes has its own
 //! queue, and the last part of the memory is reserved for small commands.
 //!
+//! A timer that rewrites stored blocks is a tiny command with large effects, so no rate of bytes restrains it. It pauses while three
+//! quarters of the limit are in use. Below that it runs at full speed, because it must keep up with the appends.
+//!
 //! A follower cannot refuse entries. It waits before it applies them while it is at the limit, and falls behind without delaying
 //! the other nodes.
 //!
@@ -21,6 +24,8 @@ use crate::write::admission::{CLASSES, class_of};
 
 /// 1/8 of the limit is reserved for small commands.
 const RESERVED_SHARE: u64 = 8;
+/// Timers that rewrite blocks leave 1/4 of the limit to the clients.
+const CLIENTS_SHARE: u64 = 4;
 /// At half of the limit, the admitted rate would fill the headroom in this time. The rate falls with the square of the headroom.
 const FILL_TIME: Duration = Duration::from_millis(250);
 /// A delayed command checks the rate again after this time at most. Commands that need less than this much time pass together.
@@ -189,12 +194,26 @@ impl Backpressure {
 
     /// Waits until [`Self::is_full`] is false.
     pub(crate) async fn wait(&self) {
+        self.wait_while(Self::is_full).await;
+    }
+
+    /// Whether the timers that rewrite stored blocks must wait for a checkpoint.
+    pub(crate) fn pauses_rewrites(&self) -> bool {
+        self.bytes_max - self.bytes_max / CLIENTS_SHARE < self.unstored_bytes() && !self.is_off()
+    }
+
+    /// Waits until [`Self::pauses_rewrites`] is false.
+    pub(crate) async fn wait_for_rewrites(&self) {
+        self.wait_while(Self::pauses_rewrites).await;
+    }
+
+    async fn wait_while(&self, condition: fn(&Self) -> bool) {
         loop {
             // Registered before the check, so that a change in between is not missed.
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if !self.is_full() {
+            if !condition(self) {
                 return;
             }
             changed.await;
@@ -240,6 +259,21 @@ mod tests {
         backpressure.stored();
         assert!(backpressure.throttle(100).now_or_never().is_some());
         assert!(!backpressure.delays(100));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rewrites_pause_while_clients_can_still_write() {
+        let backpressure = Backpressure::new(96 * MIB);
+        backpressure.frozen(40 * MIB);
+        while !backpressure.pauses_rewrites() {
+            backpressure.dirty.fetch_add(3 * MIB, Ordering::AcqRel);
+        }
+        assert_eq!(backpressure.unstored_bytes(), 73 * MIB);
+        assert!(MIB < write_for_a_second(&backpressure, 10_000).await);
+        let mut paused = Box::pin(backpressure.wait_for_rewrites());
+        assert!(paused.as_mut().now_or_never().is_none());
+        backpressure.stored();
+        assert!(paused.now_or_never().is_some());
     }
 
     #[tokio::test(start_paused = true)]

@@ -23,15 +23,18 @@ pub(crate) fn fire_timers(replica: &Replica) {
     let mut first_deadline = replica.inner.shared.first_deadline_ms.subscribe();
     spawn(async move {
         let mut appends_wait_until = Instant::now();
+        let backpressure = &replica.inner.shared.checkpoints.backpressure;
         loop {
             let leadership_changed = replica.leader().changed();
             first_deadline.mark_unchanged();
-            let sleep = fire_due(&replica, &mut appends_wait_until).await;
+            let may_rewrite = !backpressure.pauses_rewrites();
+            let sleep = fire_due(&replica, may_rewrite, &mut appends_wait_until).await;
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = leadership_changed => {}
                 _ = first_deadline.changed(), if matches!(replica.leader().current(), Leadership::Leader { .. }) => {}
+                () = backpressure.wait_for_rewrites(), if !may_rewrite => {}
                 () = tokio::time::sleep(sleep.unwrap_or_default()), if sleep.is_some() => {}
             }
         }
@@ -41,10 +44,10 @@ pub(crate) fn fire_timers(replica: &Replica) {
 /// Proposes one command if timers are due. Returns how long to sleep; `None`: until the timers or the leader change.
 ///
 /// While disks are full, timers that append are left out until `appends_wait_until`, so that they do not delay the others.
-async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option<Duration> {
+async fn fire_due(replica: &Replica, may_rewrite: bool, appends_wait_until: &mut Instant) -> Option<Duration> {
     let Leadership::Leader { .. } = replica.leader().current() else { return None };
     let may_append = *appends_wait_until <= Instant::now();
-    let may_fire = |(_, timer): &(u64, &Timer)| may_append || !timer.appends();
+    let may_fire = |(_, timer): &(u64, &Timer)| (may_append || !timer.appends()) && (may_rewrite || !timer.rewrites());
     let first_ms = replica.with_state(|state| state.timers().find(may_fire).map(|(deadline_ms, _)| deadline_ms));
     let Some(first_ms) = first_ms else { return (!may_append).then_some(SLEEP_MAX) };
     let now_ms = replica.time().stamp_ms();
