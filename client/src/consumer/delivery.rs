@@ -150,8 +150,10 @@ impl Delivery {
     /// The failure that replaces `Ok` from the handler, because an acknowledgement would lose the results of this entry.
     pub(super) fn ignored_failure(&self) -> Option<Failure> {
         let call = self.state.call.lock();
-        let problem = call.batch_problem.as_ref().filter(|_| call.failure.is_none())?;
-        Some(Failure::retry(problem))
+        if call.failure.is_some() {
+            return None;
+        }
+        call.batch_problem.as_ref().map(Failure::retry)
     }
 
     fn set_batch_problem(&self, problem: Option<Cow<'static, str>>) {

@@ -109,7 +109,8 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
 fn cleaner_timers(model: &Model, core: &State) -> Result<(), String> {
     let deadline_ms = |wanted: Timer| core.timers().find(|(_, timer)| **timer == wanted).map(|(at_ms, _)| at_ms);
     for (name, stream) in &model.streams {
-        let cleaned_id = stream.cleaner.as_ref().filter(|_| !stream.is_indexing).map(|cleaner| cleaner.cleaned_id);
+        let cleaner = if stream.is_indexing { None } else { stream.cleaner.as_ref() };
+        let cleaned_id = cleaner.map(|cleaner| cleaner.cleaned_id);
         let has_unexamined = cleaned_id.zip(stream.entries.last()).is_some_and(|(id, last)| id < last.id);
         let pass_ms = deadline_ms(Timer::Cleaning(name.clone()));
         let pause_ms = (limits::CLEANER_PAUSE_MS << limits::CLEANER_DOUBLINGS_MAX) + limits::CLEANER_PAUSE_MS;
