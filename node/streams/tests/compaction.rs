@@ -282,6 +282,9 @@ fn what_would_lose_the_last_entries_of_keys_is_refused() {
     for request in ["XKEYFIELD s v", "XGROUP QUEUE s g DELETEFINISHED", "XCOMPACT s KEEP 1 TOMBSTONE k a"] {
         assert!(is_invalid(&mut node, request), "{request}");
     }
+    for request in ["XADD s MAXLEN 1 * k c v 3", "XADD s MINID ~ 99999999999999 * k c v 3"] {
+        assert!(is_invalid(&mut node, request), "{request}");
+    }
     let retention = Some(Retention { max_length: Some(1), ..Retention::default() });
     let (stream, idempotency_duration_s, idempotency_keys_max) = (name("s"), None, None);
     let configure =

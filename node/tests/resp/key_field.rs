@@ -39,6 +39,8 @@ fn commands_and_their_refusals() {
             ("XCOMPACT s KEEP 1 LIFETIME 5", "-ERR LIFETIME needs TOMBSTONE"),
             ("XCOMPACT s KEEP 2 TOMBSTONE f v", "-ERR "),
             ("XCOMPACT missing KEEP 1", "-ERR no such key"),
+            ("XCOMPACT s KEEP 5", "OK"),
+            ("XADD s MAXLEN 1 4 k a", "-ERR "),
             ("XCOMPACT s OFF", "OK"),
             ("XERASE s a", ":2"),
             ("XADD s IFKEYLAST 3 4 k a", "-CONFLICT the last id of the key is 0-0"),
@@ -119,7 +121,11 @@ fn a_stream_is_compacted_and_its_tombstones_expire() {
         assert_eq!((info.compaction, info.cleaned_id, info.deleted), (Some(compaction.keep(1)), EntryId::new(4, 0), 3));
 
         let mut redis = connect();
-        redis.ask_all(&["ACL SETUSER app on >secret ~* +@stream -xkeyfield", "AUTH app secret"]).await;
+        redis.ask_all(&["ACL SETUSER app on >secret ~* +@all -xkeyfield", "AUTH app secret"]).await;
         assert!(redis.ask("XCOMPACT s OFF").await.starts_with("-NOPERM"));
+        let replies = redis.ask_all(&["MULTI", "XCOMPACT s OFF", "EXEC"]).await;
+        assert!(replies.last().is_some_and(|reply| reply.starts_with('-')), "{replies:?}");
+        assert!(eval(&mut redis, "return redis.call('XCOMPACT', KEYS[1], 'OFF')").await.contains("xkeyfield"));
+        assert!(cluster.client([1]).get_compaction("s").await.expect("read").compaction.is_some());
     });
 }

@@ -23,11 +23,10 @@ impl Model {
             return self.append_unchecked(index, command, observed);
         }
         let mut after = self.clone();
-        let appended = after.append_unchecked(
-            index,
-            &Append { trim: command.trim.filter(|_| !is_unfinished), ..command.clone() },
-            observed,
-        )?;
+        // A compacted stream refuses the trim, whichever limit it has reached.
+        let is_compacted = self.streams[&command.stream].cleaner.is_some();
+        let trim = if is_unfinished && !is_compacted { None } else { trim };
+        let appended = after.append_unchecked(index, &Append { trim, ..command.clone() }, observed)?;
         if !appended.duplicate && appended.trimmed == 0 {
             return Err(refusal.into());
         }
@@ -64,6 +63,9 @@ impl Model {
             return Ok(Appended { id, trimmed: 0, duplicate: true });
         }
 
+        if trim.is_some() && stream.cleaner.is_some() {
+            return Err(invalid().into());
+        }
         if let Some(expected) = *if_key_last_id {
             stream.check_key_last_id(name, fields, expected)?;
             self.corners.reach_if(!expected.is_zero(), "key: a condition on an id held");

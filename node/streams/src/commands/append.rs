@@ -122,6 +122,9 @@ impl Apply for Append {
                     stream.touch(index);
                     return Ok(Appended { id, trimmed: 0, duplicate: true });
                 }
+                if self.trim.is_some() {
+                    stream.check_trimmable("trim")?;
+                }
                 if let Some(expected) = self.if_key_last_id {
                     let key = self.key_in(&stream.entries.require_key_index(&self.stream)?.field)?;
                     check_key_last_id(stream.entries.last_id_of(key, trimming.blocks)?, expected)?;

@@ -50,9 +50,14 @@ impl Stream {
 
     /// Refuses a retention for a compacted stream.
     pub(crate) fn check_retention(&self, retention: &Retention) -> Result<(), Refusal> {
-        if self.entries.cleaner().is_some() && retention.has_limit() {
+        if retention.has_limit() { self.check_trimmable("retention") } else { Ok(()) }
+    }
+
+    /// Refuses a setting or an argument that would trim a compacted stream again and again.
+    pub(crate) fn check_trimmable(&self, field: &'static str) -> Result<(), Refusal> {
+        if self.entries.cleaner().is_some() {
             let problem = "the stream is compacted, and would lose the last entries of keys; turn compaction off first";
-            return Err(Refusal::invalid("retention", problem));
+            return Err(Refusal::invalid(field, problem));
         }
         Ok(())
     }
