@@ -18,6 +18,7 @@ import re
 import socket
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any
@@ -42,8 +43,20 @@ STATUS_CODES = [
 # The numbers of these fields in descriptor.proto, of which the path of a comment consists.
 PATHS = {"messageType": 4, "enumType": 5, "service": 6, "field": 2, "value": 2, "method": 2}
 SYNTAX_PATH = (12,)
+FIELD_COLUMNS = ["field", "type", "meaning"]
+IN_ONEOF = ", in oneof "
+# A field that this many messages describe alike is described once, for all of them.
+COMMON_FIELD_MESSAGES_MIN = 8
+# A table repeats shorter explanations of an earlier table, because reading them is quicker than following a link.
+LINKED_WORDS_MIN = 20
+# The introduction of the page explains these arguments.
+PLAIN_ARGUMENTS = {("`<STREAM>`", "", "The stream."), ("`<GROUP>`", "", "The consumer group.")}
 
 Json = dict[str, Any]
+# The name of a flag or a field, its default or type, and its meaning.
+Row = tuple[str, str, str]
+# The rows that a page has so far, by their headings.
+Tables = dict[str, list[Row]]
 
 
 def prose(text: str) -> str:
@@ -61,7 +74,7 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {line} |" for line in lines)
 
 
-def flag_rows(section: str) -> Iterator[tuple[str, str, str]]:
+def flag_rows(section: str) -> Iterator[Row]:
     """Name, default and meaning of each flag or argument."""
     found = list(PARAMETER.finditer(section))
     for match, end in zip(found, [*(match.start() for match in found[1:]), None], strict=False):
@@ -96,8 +109,45 @@ def read_help(program: Path, path: list[str]) -> tuple[str, str, dict[str, str],
     return about, usage, sections, rest.strip()
 
 
-def verbs(program: Path, path: list[str], described: set[tuple[str, str, str]]) -> Iterator[str]:
-    """A verb and those below it. A verb only names the flags that the page has described for the whole program."""
+def linked_table(head: Sequence[str], heading: str, rows: list[Row], tables: Tables) -> Iterator[str]:
+    """The table below a heading, with links in place of the rows that earlier tables have. It is added to those."""
+
+    def shared_words(other: str) -> int:
+        return sum(len(" ".join(row[1:]).split()) for row in rows if row in tables[other])
+
+    links = []
+    while (other := max(tables, key=shared_words, default=None)) and shared_words(other) >= LINKED_WORDS_MIN:
+        # A flag is named without its value.
+        names = ", ".join(f"{row[0].split()[0].removesuffix('`')}`" for row in rows if row in tables[other])
+        links.append(f"As for {heading_link(other)}: {names}.")
+        rows = [row for row in rows if row not in tables[other]]
+    yield table(head, [(name, kind, linked_values(meaning, tables)) for name, kind, meaning in rows])
+    yield from links
+    tables[heading] = rows
+
+
+def linked_values(meaning: str, tables: Tables) -> str:
+    """The meaning of a flag, with a link in place of the values that an earlier table explains."""
+    text, _, values = meaning.partition(" Values: ")
+    if len(values.split()) >= LINKED_WORDS_MIN:
+        for heading, rows in tables.items():
+            if any(row[2].endswith(f" Values: {values}") for row in rows):
+                return f"{text} It has the same values as for {heading_link(heading)}."
+    return meaning
+
+
+def heading_link(heading: str) -> str:
+    """A link to a message, or to a verb without the name of its program."""
+    return f"[{heading.split(' ', 1)[-1]}](#{heading.lower().replace(' ', '-')})"
+
+
+def help_rows(sections: dict[str, str]) -> list[Row]:
+    """The flags and arguments in all sections of a help text."""
+    return [row for text in sections.values() for row in flag_rows(text)]
+
+
+def verbs(program: Path, path: list[str], shared: list[Row], tables: Tables) -> Iterator[str]:
+    """A verb and those below it. The shared flags, which all verbs accept, appear only for the program itself."""
     about, usage, sections, after = read_help(program, path)
     name = " ".join([program.name, *path])
     yield f"{'#' * min(len(path) + 2, 4)} {name}"
@@ -107,18 +157,18 @@ def verbs(program: Path, path: list[str], described: set[tuple[str, str, str]]) 
     anchor = name.replace(" ", "-")
     links = {heading: ", ".join(f"[{verb}](#{anchor}-{verb})" for verb in names) for heading, names in below.items() if names}
     yield "\n".join(f"- {heading}: {line}" for heading, line in links.items())
-    rows = [row for text in sections.values() for row in flag_rows(text)]
-    is_node = program.name == "millstream-node"
-    # The flags of the node have their own page.
-    if path or not is_node:
-        yield table(["argument", "default", "meaning"], (row for row in rows if any(row[1:]) and row not in described))
+    subverbs = [verb for names in below.values() for verb in names]
+    rows = [row for row in help_rows(sections) if any(row[1:]) and row not in shared and row not in PLAIN_ARGUMENTS]
+    # The flags of the node have their own page, and its verbs accept only some of them.
+    if not path and program.name == "millstream-node":
+        accepted = [help_rows(read_help(program, [verb])[2]) for verb in subverbs]
+        rows = [row for row in rows if all(row in flags for flags in accepted)]
+        yield f"All its verbs accept these [flags of the node](configuration.md#flags): {', '.join(row[0] for row in rows)}."
+    else:
+        yield from linked_table(["argument", "default", "meaning"], name, rows, tables)
         yield after and f"```text\n{after}\n```"
-    # All flags of the client apply to each of its verbs, but only some flags of the node do.
-    if is_node and (shared := [row[0] for row in rows if row in described]):
-        yield f"It also accepts these [flags of the node](configuration.md#flags): {', '.join(shared)}."
-    for names in below.values():
-        for verb in names:
-            yield from verbs(program, [*path, verb], described or set(rows))
+    for verb in subverbs:
+        yield from verbs(program, [*path, verb], shared if path else rows, tables)
 
 
 def metric_rows(page: str) -> Iterator[list[str]]:
@@ -202,7 +252,7 @@ def field_type(field: Json, message: Json) -> str:
     if field.get("proto3Optional"):
         return f"optional {type_link(name)}"
     if "oneofIndex" in field:
-        return f"{type_link(name)}, in oneof `{message['oneofDecl'][field['oneofIndex']]['name']}`"
+        return f"{type_link(name)}{IN_ONEOF}`{message['oneofDecl'][field['oneofIndex']]['name']}`"
     return ("repeated " if field["label"] == "LABEL_REPEATED" else "") + type_link(name)
 
 
@@ -214,30 +264,63 @@ def error_traits(value: Json) -> list[str]:
     return [STATUS_CODES[traits["code"]], "yes" if traits.get("retryable") else "no", applied]
 
 
-def proto_file(file: Json) -> Iterator[str]:
+def children(file: Json, parent: Json, kind: str) -> Iterator[Json]:
+    """The services, messages or other parts of an element of a descriptor, each with its comment."""
+    for index, child in enumerate(parent.get(kind, [])):
+        path = (*parent.get("path", ()), PATHS[kind], index)
+        yield child | {"path": path, "about": prose(file["comments"][path].get("leadingComments", ""))}
+
+
+def field_rows(file: Json, message: Json) -> list[Row]:
+    """Name, type and meaning of each field."""
+    return [(f"`{field['name']}`", field_type(field, message), field["about"]) for field in children(file, message, "field")]
+
+
+def common_fields(rows: Iterable[Row]) -> list[Row]:
+    """The rows that many messages have. Messages refer to them by name, so each name has only its most frequent row."""
+    common: dict[str, Row] = {}
+    for row, count in Counter(rows).most_common():
+        if count >= COMMON_FIELD_MESSAGES_MIN:
+            common.setdefault(row[0], row)
+    return sorted(common.values())
+
+
+def fields(message: str, rows: list[Row], common: list[Row], tables: Tables) -> Iterator[str]:
+    """The names of a message's common fields, and a table of the others. A oneof of all fields is named once."""
+    if not rows:
+        yield "No fields."
+    if names := [row[0] for row in rows if row in common]:
+        yield f"[Common fields](#common-fields): {', '.join(names)}."
+    oneofs = {row[1].partition(IN_ONEOF)[2] for row in rows}
+    if len(oneofs) == 1 and (oneof := oneofs.pop()):
+        yield f"All fields are in the oneof {oneof}."
+        rows = [(name, kind.partition(IN_ONEOF)[0], meaning) for name, kind, meaning in rows]
+    yield from linked_table(FIELD_COLUMNS, message, [row for row in rows if row not in common], tables)
+
+
+def own_description(message: str, about: str) -> str:
+    """The comment of a message, without a first sentence that only repeats its name."""
+    match = re.match(r"(Request|Response) of \w+\.(\w+)\.(?: |$)", about)
+    return about[match.end() :] if match and message == match[2] + match[1] else about
+
+
+def proto_file(file: Json, common: list[Row], tables: Tables) -> Iterator[str]:
     """The services, messages and enums of a descriptor."""
-    comments = {tuple(place.get("path", [])): place for place in file["sourceCodeInfo"]["location"]}
-
-    def children(parent: Json, kind: str) -> Iterator[Json]:
-        for index, child in enumerate(parent.get(kind, [])):
-            path = (*parent.get("path", ()), PATHS[kind], index)
-            yield child | {"path": path, "about": prose(comments[path].get("leadingComments", ""))}
-
     yield f"## {file['name']}"
-    yield from map(prose, comments[SYNTAX_PATH].get("leadingDetachedComments", []))
-    for service in children(file, "service"):
+    yield from map(prose, file["comments"][SYNTAX_PATH].get("leadingDetachedComments", []))
+    for service in children(file, file, "service"):
         yield from (f"### {service['name']}", service["about"])
         rows = []
-        for call in children(service, "method"):
+        for call in children(file, service, "method"):
             sides = [("clientStreaming", "inputType"), ("serverStreaming", "outputType")]
             types = " → ".join(("stream " if call.get(streams) else "") + type_link(call[side]) for streams, side in sides)
             rows.append([f"`{call['name']}`", types, call["about"]])
         yield table(["call", "messages", "meaning"], rows)
-    for message in children(file, "messageType"):
-        rows = [[f"`{field['name']}`", field_type(field, message), field["about"]] for field in children(message, "field")]
-        yield from (f"### {message['name']}", message["about"], table(["field", "type", "meaning"], rows))
-    for enum in children(file, "enumType"):
-        rows = [[f"`{value['name']}`", *error_traits(value), value["about"]] for value in children(enum, "value")]
+    for message in children(file, file, "messageType"):
+        yield from (f"### {message['name']}", own_description(message["name"], message["about"]))
+        yield from fields(message["name"], field_rows(file, message), common, tables)
+    for enum in children(file, file, "enumType"):
+        rows = [[f"`{value['name']}`", *error_traits(value), value["about"]] for value in children(file, enum, "value")]
         yield from (f"### {enum['name']}", enum["about"], table(["value", "status", "retryable", "applied", "meaning"], rows))
 
 
@@ -249,7 +332,17 @@ def grpc() -> Iterator[str]:
     for name, files in packages.items():
         links = (type_link(f".{name}.{service['name']}") for file in files for service in file.get("service", []))
         yield f"Services of `{name}`: {', '.join(links)}."
-    yield from (block for files in packages.values() for file in files for block in proto_file(file))
+    public = [
+        file | {"comments": {tuple(place.get("path", [])): place for place in file["sourceCodeInfo"]["location"]}}
+        for files in packages.values()
+        for file in files
+    ]
+    common = common_fields(row for file in public for message in children(file, file, "messageType") for row in field_rows(file, message))
+    yield "## Common fields"
+    yield "Many messages have some of these fields, and list them only by name."
+    yield table(FIELD_COLUMNS, common)
+    tables: Tables = {}
+    yield from (block for file in public for block in proto_file(file, common, tables))
 
 
 def with_unit(number: int, units: list[tuple[int, str]]) -> str:
@@ -278,7 +371,7 @@ def generate(build: Path) -> tuple[dict[str, str], dict[str, str]]:
     sections: dict[str, Iterable[str]] = {"commands": commands(docs, infos), "grpc": grpc()}
     sections["metrics"] = [table(["metric", "type", "labels", "meaning"], metric_rows(metrics.pages(build)))]
     for program in ("millstream", "millstream-node"):
-        sections[f"verbs {program}"] = verbs(build / program, [], set())
+        sections[f"verbs {program}"] = verbs(build / program, [], [], {})
     for heading, text in read_help(build / "millstream-node", [])[2].items():
         if rows := list(flag_rows(text)):
             sections[f"flags {heading}"] = [table(["flag", "default", "meaning"], rows)]
