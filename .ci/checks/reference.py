@@ -46,11 +46,11 @@ SYNTAX_PATH = (12,)
 FIELD_COLUMNS = ["field", "type", "meaning"]
 IN_ONEOF = ", in oneof "
 # A field that this many messages describe alike is described once, for all of them.
-COMMON_FIELD_MESSAGES_MIN = 8
+COMMON_FIELD_MESSAGES_MIN = 6
 # A table repeats shorter explanations of an earlier table, because reading them is quicker than following a link.
-LINKED_WORDS_MIN = 20
-# The introduction of the page explains these arguments.
-PLAIN_ARGUMENTS = {("`<STREAM>`", "", "The stream."), ("`<GROUP>`", "", "The consumer group.")}
+LINKED_WORDS_MIN = 12
+# The meaning of an argument that its name and the description of its verb make plain.
+PLAIN_MEANING = re.compile(r"The (name of the )?(new )?(stream|(consumer )?group|consumer|schedule|profile|users?)( to (delete|remove))?\.")
 
 Json = dict[str, Any]
 # The name of a flag or a field, its default or type, and its meaning.
@@ -74,8 +74,13 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {line} |" for line in lines)
 
 
-def flag_rows(section: str) -> Iterator[Row]:
-    """Name, default and meaning of each flag or argument."""
+def variable_of(flag: str) -> str:
+    """The name of a flag's environment variable, by the rule that the page of the node's configuration states."""
+    return "MILLSTREAM_" + flag.removeprefix("--").replace("-", "_").upper()
+
+
+def flag_rows(section: str, has_regular_variables: bool = False) -> Iterator[Row]:
+    """Name, default and meaning of each flag or argument. With regular variables, a row names only an exception to their rule."""
     found = list(PARAMETER.finditer(section))
     for match, end in zip(found, [*(match.start() for match in found[1:]), None], strict=False):
         if match[2] in ("--help", "--version"):
@@ -87,8 +92,10 @@ def flag_rows(section: str) -> Iterator[Row]:
         sentences = body.splitlines()
         if values := "; ".join(re.findall(r"^ +- (.*)", choices, re.MULTILINE)) or tags.get("possible values"):
             sentences.append("Values: " + re.sub(r"(^|; )([\w-]+)(?=[:;]|$)", r"\1`\2`", values))
-        if "env" in tags:
+        if "env" in tags and not (has_regular_variables and tags["env"] == variable_of(match[2])):
             sentences.append(f"Variable: `{tags['env']}`")
+        elif "env" not in tags and has_regular_variables:
+            sentences.append("It has no variable")
         default = tags.get("default", "")
         if "bytes" in (match[2] or "") and default.isdigit():
             default = with_unit(int(default), SIZES)
@@ -141,6 +148,12 @@ def heading_link(heading: str) -> str:
     return f"[{heading.split(' ', 1)[-1]}](#{heading.lower().replace(' ', '-')})"
 
 
+def needs_row(row: Row) -> bool:
+    """Whether a flag or an argument has more to say than the usage does."""
+    name, default, meaning = row
+    return bool(default or meaning) and not (name.startswith("`<") and not default and PLAIN_MEANING.fullmatch(meaning))
+
+
 def help_rows(sections: dict[str, str]) -> list[Row]:
     """The flags and arguments in all sections of a help text."""
     return [row for text in sections.values() for row in flag_rows(text)]
@@ -152,13 +165,15 @@ def verbs(program: Path, path: list[str], shared: list[Row], tables: Tables) -> 
     name = " ".join([program.name, *path])
     yield f"{'#' * min(len(path) + 2, 4)} {name}"
     yield from (prose(line).removesuffix(".") + "." for line in about.splitlines() if line)
-    yield f"```text\n{usage}\n```"
+    # The usage of a verb without arguments only repeats the heading.
+    if not path or usage.removesuffix(" <COMMAND>").removesuffix(" [OPTIONS]") != name:
+        yield f"```text\n{usage}\n```"
     below = {heading: re.findall(r"^  (?!help )([a-z][\w-]*)", text, re.MULTILINE) for heading, text in sections.items()}
     anchor = name.replace(" ", "-")
     links = {heading: ", ".join(f"[{verb}](#{anchor}-{verb})" for verb in names) for heading, names in below.items() if names}
     yield "\n".join(f"- {heading}: {line}" for heading, line in links.items())
     subverbs = [verb for names in below.values() for verb in names]
-    rows = [row for row in help_rows(sections) if any(row[1:]) and row not in shared and row not in PLAIN_ARGUMENTS]
+    rows = [row for row in help_rows(sections) if needs_row(row) and row not in shared]
     # The flags of the node have their own page, and its verbs accept only some of them.
     if not path and program.name == "millstream-node":
         accepted = [help_rows(read_help(program, [verb])[2]) for verb in subverbs]
@@ -224,17 +239,37 @@ def syntax(argument: Json) -> str:
     return f"[{text}]" if "optional" in flags else text
 
 
+def without_slow(command: str, categories: list[str]) -> list[str]:
+    """The ACL categories of a command. The introduction of the page says that those without @fast are in @slow."""
+    if ("@fast" in categories) == ("@slow" in categories):
+        raise SystemExit(f"error: {command} must be in either @fast or @slow")
+    return [category for category in categories if category != "@slow"]
+
+
+def command_table(rows: list[tuple[str, str, list[str]]]) -> Iterator[str]:
+    """The commands of a group. The ACL categories that all of them have are named once."""
+    shared = [category for category in rows[0][2] if len(rows) > 1 and all(category in row[2] for row in rows)]
+    if shared:
+        yield f"ACL categories of all these commands: {' '.join(shared)}"
+    cells = ([usage, meaning, " ".join(it for it in categories if it not in shared)] for usage, meaning, categories in rows)
+    yield table(["command", "meaning", "further ACL categories" if shared else "ACL categories"], cells)
+
+
 def commands(docs: Json, infos: list[Any]) -> Iterator[str]:
     """A table for each group of Redis commands, from the replies to COMMAND DOCS and COMMAND."""
-    categories = {info[0]: " ".join(info[6]) for parent in infos for info in [parent, *parent[9]]}
-    groups: dict[str, list[list[str]]] = {}
+    categories = {info[0]: without_slow(info[0], info[6]) for parent in infos for info in [parent, *parent[9]]}
+    groups: dict[str, list[tuple[str, str, list[str]]]] = {}
     for parent_name, parent in sorted(docs.items()):
-        for name, command in sorted(parent.get("subcommands", {parent_name: parent}).items()):
+        members = dict(parent.get("subcommands", {parent_name: parent}))
+        # The introduction of the page says that each command with subcommands has HELP.
+        if "subcommands" in parent and members.pop(f"{parent_name}|help", None) is None:
+            raise SystemExit(f"error: {parent_name} lacks the subcommand HELP")
+        for name, command in sorted(members.items()):
             usage = " ".join([*name.upper().split("|"), *map(syntax, command.get("arguments", []))])
-            groups.setdefault(parent["group"], []).append([f"`{usage}`", prose(command["summary"]), categories[name]])
+            groups.setdefault(parent["group"], []).append((f"`{usage}`", prose(command["summary"]), categories[name]))
     for group in sorted(groups, key=lambda group: (group != "stream", group)):
         yield f"## {group.capitalize().replace('-', ' ')}"
-        yield table(["command", "meaning", "ACL categories"], groups[group])
+        yield from command_table(groups[group])
 
 
 def type_link(name: str) -> str:
@@ -289,19 +324,25 @@ def fields(message: str, rows: list[Row], common: list[Row], tables: Tables) -> 
     """The names of a message's common fields, and a table of the others. A oneof of all fields is named once."""
     if not rows:
         yield "No fields."
-    if names := [row[0] for row in rows if row in common]:
+    # Some messages have only the beginning of the common meaning, such as "The stream's name."
+    starts = {(name, kind, meaning[: end.start()] + ".") for name, kind, meaning in common for end in re.finditer(r"[.,](?: |$)", meaning)}
+    common = [row for row in rows if row in starts]
+    if names := [row[0] for row in common]:
         yield f"[Common fields](#common-fields): {', '.join(names)}."
     oneofs = {row[1].partition(IN_ONEOF)[2] for row in rows}
     if len(oneofs) == 1 and (oneof := oneofs.pop()):
         yield f"All fields are in the oneof {oneof}."
         rows = [(name, kind.partition(IN_ONEOF)[0], meaning) for name, kind, meaning in rows]
-    yield from linked_table(FIELD_COLUMNS, message, [row for row in rows if row not in common], tables)
+    # The description of BatchResult says all that its plain rows do.
+    if results := [row for row in rows if row[2] == f"Result of {row[0]}."]:
+        yield f"Results of the operations with the same names: {', '.join(row[0] for row in results)}. The other fields are:"
+    yield from linked_table(FIELD_COLUMNS, message, [row for row in rows if row not in common + results], tables)
 
 
 def own_description(message: str, about: str) -> str:
     """The comment of a message, without a first sentence that only repeats its name."""
-    match = re.match(r"(Request|Response) of \w+\.(\w+)\.(?: |$)", about)
-    return about[match.end() :] if match and message == match[2] + match[1] else about
+    match = re.match(r"(?:Request|Response|A message) of \w+\.(\w+)\.(?: |$)", about)
+    return about[match.end() :] if match and message in (f"{match[1]}Request", f"{match[1]}Response") else about
 
 
 def proto_file(file: Json, common: list[Row], tables: Tables) -> Iterator[str]:
@@ -373,7 +414,7 @@ def generate(build: Path) -> tuple[dict[str, str], dict[str, str]]:
     for program in ("millstream", "millstream-node"):
         sections[f"verbs {program}"] = verbs(build / program, [], [], {})
     for heading, text in read_help(build / "millstream-node", [])[2].items():
-        if rows := list(flag_rows(text)):
+        if rows := list(flag_rows(text, has_regular_variables=True)):
             sections[f"flags {heading}"] = [table(["flag", "default", "meaning"], rows)]
     texts = {name: "\n\n".join(["", *filter(None, blocks), ""]) for name, blocks in sections.items()}
     return texts, {f"setting {name}": with_unit(int(value), SIZES) for name, value in settings.items() if value.isdigit()}

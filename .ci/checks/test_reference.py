@@ -2,7 +2,20 @@
 
 import unittest
 
-from reference import COMMON_FIELD_MESSAGES_MIN, LINKED_WORDS_MIN, Row, Tables, common_fields, fields, linked_table, own_description
+from reference import (
+    COMMON_FIELD_MESSAGES_MIN,
+    LINKED_WORDS_MIN,
+    Row,
+    Tables,
+    command_table,
+    common_fields,
+    fields,
+    flag_rows,
+    linked_table,
+    needs_row,
+    own_description,
+    without_slow,
+)
 
 LEASE = ("`--lease <TIME>`", "30s", "word " * LINKED_WORDS_MIN)
 TARGET = ("`<TARGET>`", "", "other " * LINKED_WORDS_MIN)
@@ -27,6 +40,11 @@ class Arguments(unittest.TestCase):
         links = ["As for [v0](#millstream-v0): `--lease`, `--yes`.", "As for [v1](#millstream-v1): `<TARGET>`."]
         self.assertEqual(last_verb([LEASE, YES], [TARGET], [TARGET, LEASE, YES]), links)
 
+    def test_only_a_plain_argument_has_no_row(self) -> None:
+        self.assertFalse(needs_row(("`<STREAM>`", "", "The stream to delete.")))
+        self.assertTrue(needs_row(("`<STREAM>`", "", "The stream. It must exist.")))
+        self.assertTrue(needs_row(("`--stream <STREAM>`", "", "The stream.")))
+
     def test_a_short_row_is_repeated(self) -> None:
         self.assertEqual(last_verb([YES], [YES]), last_verb([YES]))
 
@@ -50,6 +68,16 @@ class Fields(unittest.TestCase):
     def test_a_common_field_is_only_named(self) -> None:
         self.assertEqual(list(fields("Guard", [STREAM], [STREAM], {})), ["[Common fields](#common-fields): `stream`.", ""])
 
+    def test_a_result_with_a_remark_keeps_its_row(self) -> None:
+        rows = [("`ack`", "AckResponse", "Result of `ack`."), ("`read`", "ReadResponse", "Result of `read`. It may be cut.")]
+        sentence, text = fields("BatchResult", rows, [], {})
+        self.assertEqual(("`ack`" in sentence, "`ack`" in text, "It may be cut." in text), (True, False, True))
+
+    def test_the_beginning_of_a_common_meaning_is_common(self) -> None:
+        longer = ("`stream`", "string", "The stream's name, 1 to 1,024 bytes.")
+        self.assertEqual(list(fields("Guard", [STREAM], [longer], {})), ["[Common fields](#common-fields): `stream`.", ""])
+        self.assertIn("1,024 bytes", "".join(fields("Guard", [longer], [STREAM], {})))
+
     def test_a_field_with_its_own_meaning_keeps_its_row(self) -> None:
         (text,) = fields("Guard", [PATTERN], [STREAM], {})
         self.assertIn("| `stream` | string | A pattern. |", text)
@@ -66,3 +94,27 @@ class Fields(unittest.TestCase):
         self.assertEqual(own_description("AckRequest", "Request of GroupService.Ack."), "")
         self.assertEqual(own_description("AckRequest", "Request of GroupService.Ack. It is short."), "It is short.")
         self.assertEqual(own_description("Chunk", "Response of ClusterService.Backup."), "Response of ClusterService.Backup.")
+
+
+class Commands(unittest.TestCase):
+    def test_only_the_categories_of_all_commands_leave_the_table(self) -> None:
+        sentence, text = command_table([("GET", "Reads.", ["@read", "@string"]), ("SET", "Writes.", ["@write", "@string"])])
+        self.assertEqual(sentence, "ACL categories of all these commands: @string")
+        self.assertIn("| GET | Reads. | @read |\n| SET | Writes. | @write |", text)
+
+    def test_a_command_is_either_fast_or_slow(self) -> None:
+        self.assertEqual(without_slow("keys", ["@read", "@slow"]), ["@read"])
+        for categories in (["@read"], ["@fast", "@slow"]):
+            with self.assertRaises(SystemExit):
+                without_slow("keys", categories)
+
+
+class Variables(unittest.TestCase):
+    def test_only_exceptions_to_the_rule_are_named(self) -> None:
+        for tag, meaning in [
+            ("[env: MILLSTREAM_NODE_ID=]", "The id."),
+            ("[env: MILLSTREAM_ID=]", "The id. Variable: `MILLSTREAM_ID`."),
+            ("", "The id. It has no variable."),
+        ]:
+            (row,) = flag_rows(f"      --node-id <ID>\n          The id\n\n          {tag}\n", has_regular_variables=True)
+            self.assertEqual(row[2], meaning)

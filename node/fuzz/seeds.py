@@ -71,10 +71,18 @@ def example(syntax: str, key: str, chance: random.Random) -> str:
     return " ".join(values.get(word, "1") if word[0].islower() else word for word in syntax.split() if word != "...")
 
 
+def documented_commands() -> Iterator[tuple[str, list[str]]]:
+    """The syntax of each command, and its ACL categories with those of its section."""
+    for section in (ROOT / "docs/reference/commands.md").read_text().split("\n## "):
+        introduction = section.partition("\n|")[0]
+        for syntax, rest in re.findall(r"^\| `([A-Z][^`]*)`(.*)", section, re.MULTILINE):
+            yield syntax, re.findall(r"@\w+", introduction + rest)
+
+
 def commands() -> Iterator[bytes]:
     chance = random.Random(1)
-    for syntax, rest in re.findall(r"^\| `([A-Z][^`]*)`(.*)", (ROOT / "docs/reference/commands.md").read_text(), re.MULTILINE):
-        key = next((key for category, key in KEYS.items() if f"{category} " in rest), "k")
+    for syntax, categories in documented_commands():
+        key = next((key for category, key in KEYS.items() if category in categories), "k")
         for _ in range(4):
             yield f"{example(syntax, key, chance)}\n6000".encode()
         for number in NUMBERS:
@@ -84,6 +92,7 @@ def commands() -> Iterator[bytes]:
     for path in sorted((ROOT / "node/streams/tests/values").glob("*.txt")):
         requests = re.findall(rb"^(\w.*?) => ", path.read_bytes(), re.MULTILINE)
         yield from (b"\n".join(requests[start : start + 8]) for start in range(0, len(requests), 8))
+    yield b"ACL HELP\nXGROUP HELP\nXINFO HELP\nOBJECT HELP"
     yield b"XQUOTA SET s MAXBYTES 9\nMULTI\nXACK s g 1\nXADD s * f a\nLPOP l\nEXEC"
     yield b"ACL SETUSER u on >a ~k* %R~s &c +@all -xgroup|create (+get) max-connections=5 max-write-rate=1MiB"
     yield from (b"XADD s *<<9999* f a>>", b"XACK s g<<9999* 1>>", b"SET <<99999*k>> 1", b"KEYS <<9999*[*>>")
