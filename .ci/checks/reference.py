@@ -50,7 +50,9 @@ COMMON_FIELD_MESSAGES_MIN = 6
 # A table repeats shorter explanations of an earlier table, because reading them is quicker than following a link.
 LINKED_WORDS_MIN = 12
 # The meaning of an argument that its name and the description of its verb make plain.
-PLAIN_MEANING = re.compile(r"The (name of the )?(new )?(stream|(consumer )?group|consumer|schedule|profile|users?)( to (delete|remove))?\.")
+PLAIN_MEANING = re.compile(
+    r"The (name of the )?(new )?(stream|(consumer )?group|consumer|schedule|profile|users?)( to (delete|remove))?\."
+)
 
 Json = dict[str, Any]
 # The name of a flag or a field, its default or type, and its meaning.
@@ -325,7 +327,7 @@ def fields(message: str, rows: list[Row], common: list[Row], tables: Tables) -> 
     if not rows:
         yield "No fields."
     # Some messages have only the beginning of the common meaning, such as "The stream's name."
-    starts = {(name, kind, meaning[: end.start()] + ".") for name, kind, meaning in common for end in re.finditer(r"[.,](?: |$)", meaning)}
+    starts = {(name, kind, text[: end.start()] + ".") for name, kind, text in common for end in re.finditer(r"[.,]( |$)", text)}
     common = [row for row in rows if row in starts]
     if names := [row[0] for row in common]:
         yield f"[Common fields](#common-fields): {', '.join(names)}."
@@ -378,7 +380,8 @@ def grpc() -> Iterator[str]:
         for files in packages.values()
         for file in files
     ]
-    common = common_fields(row for file in public for message in children(file, file, "messageType") for row in field_rows(file, message))
+    messages = (field_rows(file, message) for file in public for message in children(file, file, "messageType"))
+    common = common_fields(row for rows in messages for row in rows)
     yield "## Common fields"
     yield "Many messages have some of these fields, and list them only by name."
     yield table(FIELD_COLUMNS, common)
