@@ -186,6 +186,11 @@ impl Backpressure {
         *debt = Debt::default();
     }
 
+    /// Whether the timers that rewrite stored blocks must wait for a checkpoint.
+    pub(crate) fn pauses_rewrites(&self) -> bool {
+        self.bytes_max - self.bytes_max / CLIENTS_SHARE < self.unstored_bytes() && !self.is_off()
+    }
+
     /// Whether apply must wait before it applies entries that [`Self::throttle`] has not seen.
     pub(crate) fn is_full(&self) -> bool {
         let is_off = self.is_off() || 0 < self.suspended.load(Ordering::Acquire);
@@ -194,26 +199,12 @@ impl Backpressure {
 
     /// Waits until [`Self::is_full`] is false.
     pub(crate) async fn wait(&self) {
-        self.wait_while(Self::is_full).await;
-    }
-
-    /// Whether the timers that rewrite stored blocks must wait for a checkpoint.
-    pub(crate) fn pauses_rewrites(&self) -> bool {
-        self.bytes_max - self.bytes_max / CLIENTS_SHARE < self.unstored_bytes() && !self.is_off()
-    }
-
-    /// Waits until [`Self::pauses_rewrites`] is false.
-    pub(crate) async fn wait_for_rewrites(&self) {
-        self.wait_while(Self::pauses_rewrites).await;
-    }
-
-    async fn wait_while(&self, condition: fn(&Self) -> bool) {
         loop {
             // Registered before the check, so that a change in between is not missed.
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            if !condition(self) {
+            if !self.is_full() {
                 return;
             }
             changed.await;
@@ -270,10 +261,8 @@ mod tests {
         }
         assert_eq!(backpressure.unstored_bytes(), 73 * MIB);
         assert!(MIB < write_for_a_second(&backpressure, 10_000).await);
-        let mut paused = Box::pin(backpressure.wait_for_rewrites());
-        assert!(paused.as_mut().now_or_never().is_none());
         backpressure.stored();
-        assert!(paused.now_or_never().is_some());
+        assert!(!backpressure.pauses_rewrites());
     }
 
     #[tokio::test(start_paused = true)]

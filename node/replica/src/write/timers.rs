@@ -15,6 +15,8 @@ use crate::outcome::{Leadership, Unavailable};
 
 /// The longest sleep before a deadline, because the state's clock may not run yet. It is also the pause after a failure.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
+/// The longest sleep while rewrites are paused. A paused timer keeps the first deadline, so a new timer wakes nobody.
+const PAUSED_SLEEP_MAX: Duration = Duration::from_millis(10);
 
 /// Fires timers while the replica runs and leads.
 pub(crate) fn fire_timers(replica: &Replica) {
@@ -28,13 +30,15 @@ pub(crate) fn fire_timers(replica: &Replica) {
             let leadership_changed = replica.leader().changed();
             first_deadline.mark_unchanged();
             let may_rewrite = !backpressure.pauses_rewrites();
-            let sleep = fire_due(&replica, may_rewrite, &mut appends_wait_until).await;
+            let mut sleep = fire_due(&replica, may_rewrite, &mut appends_wait_until).await;
+            if !may_rewrite {
+                sleep = Some(sleep.unwrap_or(PAUSED_SLEEP_MAX).min(PAUSED_SLEEP_MAX));
+            }
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = leadership_changed => {}
                 _ = first_deadline.changed(), if matches!(replica.leader().current(), Leadership::Leader { .. }) => {}
-                () = backpressure.wait_for_rewrites(), if !may_rewrite => {}
                 () = tokio::time::sleep(sleep.unwrap_or_default()), if sleep.is_some() => {}
             }
         }
