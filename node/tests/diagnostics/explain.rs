@@ -146,6 +146,20 @@ fn a_filter_without_entries_to_compare_and_the_group_that_fills_a_stream_are_nam
 }
 
 #[test]
+fn a_deletion_or_a_move_is_not_taken_for_the_speed_of_a_group() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let lines: Vec<_> = (1..=10).map(|id| format!("XADD s {id} a b")).collect();
+        redis.ask_all(&lines.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        prepare(redis, &["XGROUP CREATE s g 0"]).await;
+        check(&cluster, None, Finding::Stuck, &["10 entries behind", "has no consumers"]).await;
+        prepare(redis, &["XDELEX s DELREF IDS 1 1", "XGROUP SETID s g 5"]).await;
+        check(&cluster, None, Finding::Stuck, &["entries behind", "has no consumers"]).await;
+    });
+}
+
+#[test]
 fn a_group_with_a_lag_is_stuck_behind_or_catching_up() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

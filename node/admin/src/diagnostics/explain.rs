@@ -3,8 +3,8 @@
 use millstream_node_access::Caller;
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Answer, Availability, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupHealth, GroupName, Query,
-    RangeQuery, StreamName,
+    Answer, Availability, ConsumerInfo, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupHealth, GroupName,
+    Query, RangeQuery, StreamName,
 };
 
 use super::entry::{self, EntryFacts, Letter};
@@ -28,41 +28,13 @@ impl Admin {
         may_wait: bool,
     ) -> Result<Explanation> {
         caller.check(const { table::named("xpending") }, [stream.as_bytes()].into_iter())?;
-        let consumers =
-            Query::Consumers { stream: stream.clone(), group: group.clone(), after: None, count: CONSUMERS_MAX };
-        let Answer::Consumers { consumers, .. } =
-            self.service.node().answer(&consumers, self.service.limits.response_bytes_max).await?.answer
-        else {
-            return Err(Error::Internal("the answer does not fit the query"));
-        };
-        let read = || {
-            let now_ms = self.now_ms();
-            let (mut facts, status) = self.replica.with_state(|state| {
-                let status = id.map(|id| state.entry_status(stream, group, id)).transpose()?;
-                let availability = consumers.first().map(|it| state.availability(stream, group, &it.consumer));
-                let facts = GroupFacts {
-                    report: state.group_report(stream, group, now_ms)?,
-                    info: state.policy_info(stream, group)?,
-                    tenants_at_limit: state.tenants_at_limit(stream, group),
-                    tenants_on_hold: state.tenants_on_hold(stream, group),
-                    offers_nothing: matches!(availability, Some(Ok(Availability::Nothing { .. }))),
-                    consumers: Vec::new(),
-                    trend: None,
-                    now_ms,
-                };
-                Ok::<_, Error>((facts, status))
-            })?;
-            facts.trend = self.trends.sample(&facts.report);
-            Ok::<_, Error>((facts, status))
-        };
-        let (mut facts, mut status) = read()?;
+        let (mut facts, mut status) = self.read_facts(stream, group, id).await?;
         let is_paused = facts.report.health == GroupHealth::Paused;
         let needs_trend = matches!(status, None | Some(EntryStatus::NotDelivered { .. })) && !is_paused;
         if may_wait && needs_trend && 0 < facts.report.lag && facts.trend.is_none() {
             tokio::time::sleep(trend::INTERVAL).await;
-            (facts, status) = read()?;
+            (facts, status) = self.read_facts(stream, group, id).await?;
         }
-        facts.consumers = consumers;
         self.count_dead_letters(std::slice::from_mut(&mut facts.report), count_letters::deadline()).await;
         let Some((id, status)) = id.zip(status) else {
             let filter = self.explain_filter(caller, stream, facts.info.policy.as_ref()).await;
@@ -105,6 +77,47 @@ impl Admin {
             &EntryFacts { id, status, exists, is_filtered, expiry, is_deferred, exactly_before, letter },
             &facts,
         ))
+    }
+
+    /// Also returns the status of the entry `id`.
+    async fn read_facts(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        id: Option<EntryId>,
+    ) -> Result<(GroupFacts, Option<EntryStatus>)> {
+        let consumers = self.first_consumers(stream, group).await?;
+        let now_ms = self.now_ms();
+        let (mut facts, status) = self.replica.with_state(|state| {
+            let status = id.map(|id| state.entry_status(stream, group, id)).transpose()?;
+            let availability = consumers.first().map(|it| state.availability(stream, group, &it.consumer));
+            let facts = GroupFacts {
+                report: state.group_report(stream, group, now_ms)?,
+                info: state.policy_info(stream, group)?,
+                tenants_at_limit: state.tenants_at_limit(stream, group),
+                tenants_on_hold: state.tenants_on_hold(stream, group),
+                offers_nothing: matches!(availability, Some(Ok(Availability::Nothing { .. }))),
+                consumers: Vec::new(),
+                trend: None,
+                now_ms,
+            };
+            Ok::<_, Error>((facts, status))
+        })?;
+        facts.trend = self.trends.sample(&facts.report);
+        if consumers.len() as u64 == facts.report.consumers {
+            facts.trend = facts.trend.map(|trend| trend.confirmed_by(&consumers));
+        }
+        facts.consumers = consumers;
+        Ok((facts, status))
+    }
+
+    async fn first_consumers(&self, stream: &StreamName, group: &GroupName) -> Result<Vec<ConsumerInfo>> {
+        let query =
+            Query::Consumers { stream: stream.clone(), group: group.clone(), after: None, count: CONSUMERS_MAX };
+        match self.service.node().answer(&query, self.service.limits.response_bytes_max).await?.answer {
+            Answer::Consumers { consumers, .. } => Ok(consumers),
+            _ => Err(Error::Internal("the answer does not fit the query")),
+        }
     }
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {

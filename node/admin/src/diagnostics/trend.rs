@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
-use millstream_streams::{GroupName, GroupReport, StreamName};
+use millstream_streams::{ConsumerInfo, EntryId, GroupName, GroupReport, StreamName};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,9 +25,21 @@ pub(super) struct Trend {
     pub(super) read: u64,
 }
 
+impl Trend {
+    /// A lag also shrinks if entries are deleted or the group is moved. So nothing counts as read unless a consumer has tried to
+    /// read in the time of the trend. `consumers` must be all of the group.
+    pub(super) fn confirmed_by(self, consumers: &[ConsumerInfo]) -> Self {
+        // The margin is for the clock of the leader, which has recorded the reads.
+        let has_reader =
+            consumers.iter().any(|consumer| Duration::from_millis(consumer.idle_ms) <= self.time + INTERVAL);
+        if has_reader { self } else { Self { read: 0, ..self } }
+    }
+}
+
 struct Sample {
     at: Instant,
     entries_added: u64,
+    position: EntryId,
     /// The lag and the entries that were trimmed unread.
     undelivered: u64,
 }
@@ -49,10 +61,12 @@ impl Trends {
         let undelivered = report.lag.saturating_add(report.trimmed_unread);
         let mut groups = self.0.lock();
         let samples = groups.get_or_insert_mut((report.stream.clone(), report.group.clone()), VecDeque::new);
-        // The counter falls if the stream was deleted and created again.
-        samples.retain(|sample| now - sample.at <= WINDOW && sample.entries_added <= entries_added);
+        // The counter falls if the stream was deleted and created again, and the position if the group was moved back.
+        samples.retain(|sample| {
+            now - sample.at <= WINDOW && sample.entries_added <= entries_added && sample.position <= report.position
+        });
         if samples.back().is_none_or(|last| INTERVAL <= now - last.at) {
-            samples.push_back(Sample { at: now, entries_added, undelivered });
+            samples.push_back(Sample { at: now, entries_added, position: report.position, undelivered });
         }
         let first = samples.front().filter(|first| INTERVAL <= now - first.at)?;
         let appended = entries_added - first.entries_added;
