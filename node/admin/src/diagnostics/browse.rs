@@ -168,6 +168,11 @@ impl Admin {
         Ok(report)
     }
 
+    /// The number of tenants that consumers have put on hold. It checks no permission.
+    pub fn tenants_on_hold(&self, stream: &StreamName, group: &GroupName) -> u64 {
+        self.replica.with_state(|state| state.tenants_on_hold(stream, group))
+    }
+
     /// Returns the first `count` pending entries from the id `start` on.
     pub fn pending_for(
         &self,

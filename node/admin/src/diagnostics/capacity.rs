@@ -40,8 +40,9 @@ impl Admin {
         Some(Explanation::new(Finding::StreamFull, sentence, next_step).and([cause.to_owned()]).and(slowest))
     }
 
-    /// Such a quota refuses no append, but a handler whose result has a value or a scheduled entry waits for it.
-    pub(super) fn describe_full_memory_quota(&self, stream: &StreamName) -> Option<String> {
+    /// Such a quota refuses no append, but a handler whose result has a value or a scheduled entry waits for it. It checks no
+    /// permission.
+    pub fn describe_full_memory_quota(&self, stream: &StreamName) -> Option<String> {
         let quota = self.replica.with_state(|state| state.full_memory_quota(stream))?;
         Some(format!(
             "The prefix {} has reached its quota of {} of memory, so it refuses new values, streams and scheduled entries, and \

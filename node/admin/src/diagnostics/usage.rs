@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use millstream_node_access::Caller;
 use millstream_proto::admin::v1::NodeUsage;
-use millstream_streams::QuotaInfo;
 use millstream_streams::redis::table;
+use millstream_streams::{Blob, QuotaInfo, QuotaLimit};
 
 use crate::{Admin, Result};
 
@@ -33,5 +33,21 @@ impl Admin {
     pub fn quotas_for(&self, caller: &Caller) -> Result<Vec<QuotaInfo>> {
         caller.check(const { table::named("xquota|list") }, [].into_iter())?;
         Ok(self.replica.with_state(|state| state.quotas().collect()))
+    }
+
+    /// The limits that are reached, with their prefixes and values. A caller who may not list quotas gets those of the prefixes that
+    /// it may read, as it does when a write is refused.
+    pub fn reached_quotas(&self, caller: &Caller) -> Vec<(Blob, QuotaLimit, u64)> {
+        let may_list = caller.check(const { table::named("xquota|list") }, [].into_iter()).is_ok();
+        let quotas: Vec<_> = self.replica.with_state(|state| state.quotas().collect());
+        let mut reached = Vec::new();
+        for QuotaInfo { prefix, quota, usage, .. } in quotas {
+            for (limit, max) in quota.limits() {
+                if max <= usage.of(limit) && (may_list || caller.may_read(&prefix)) {
+                    reached.push((prefix.clone(), limit, max));
+                }
+            }
+        }
+        reached
     }
 }
