@@ -26,7 +26,10 @@ pub use archive::sites::SwitchStep;
 pub use archive::undo::{Undo, UndoOutcome, Undone, UndoneKey};
 pub use audit_search::AuditRecords;
 pub use deletions::Deletions;
-pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
+pub use diagnostics::{
+    Amount, ClusterView, Examined, Explanation, GroupColumn, GroupFilter, GroupList, NodeView, Report, Rows,
+    StreamColumn, StreamFilter, StreamList, StreamPage, words,
+};
 use diagnostics::{KeptWarnings, LetterCounts, ReportCache, Trends};
 pub use login::Login;
 pub use millstream_node_archive::{Content, Point, Until, Window};

@@ -10,9 +10,10 @@ use millstream_streams::redis::table;
 use millstream_streams::{DoubtfulGroups, GroupReport, Policy, State, StreamName};
 use tokio::time::{Instant, timeout_at};
 
+use super::cache::kept_for;
 use super::explanation::{Explanation, quoted};
 use super::filter::SAMPLE_ENTRIES_MAX;
-use super::report_cache::{Warnings, kept_for};
+use super::report_cache::Warnings;
 use super::words::counted;
 use crate::Admin;
 
