@@ -38,6 +38,8 @@ fn indent(json: &[u8]) -> Vec<(&'static str, String)> {
     while let Some(&first) = rest.first() {
         let (token, after) = rest.split_at(token_length(rest));
         rest = after.trim_ascii_start();
+        let decoded = decode_escapes(token);
+        let token = decoded.as_deref().unwrap_or(token);
         let token = text::lines(token, token.len());
         parts.push(match (first, rest.first()) {
             (b'{' | b'[', Some(b'}' | b']')) => {
@@ -60,6 +62,13 @@ fn indent(json: &[u8]) -> Vec<(&'static str, String)> {
         });
     }
     parts
+}
+
+/// Returns a string token with characters in the place of escapes such as `\u00eb`, unless JSON needs those. Returns `None` if it has
+/// none, or half of a surrogate pair.
+fn decode_escapes(token: &[u8]) -> Option<Vec<u8>> {
+    memchr::memmem::find(token, b"\\u")?;
+    serde_json::to_vec(&serde_json::from_slice::<String>(token).ok()?).ok()
 }
 
 /// The number of bytes of the first token; at least 1 unless `json` is empty.
@@ -94,6 +103,18 @@ mod tests {
         let json = r#" {"a":12345678901234567890.10 , "a":[ ],"b\",":[{"c":"}\\"},null]} "#;
         let expected = "{\n  \"a\": 12345678901234567890.10,\n  \"a\": [],\n  \"b\\\",\": [\n    {\n      \"c\": \"}\\\\\"\n    },\n    null\n  ]\n}";
         assert_eq!(shown(json, 1_000), (expected.to_owned(), 0));
+    }
+
+    #[test]
+    fn escapes_become_characters_unless_those_are_invisible_or_invalid() {
+        for (string, expected) in [
+            (r#""Zo\u00eb \ud83d\ude00""#, r#""Zoë 😀""#),
+            (r#""\u0022\u001b\u202e""#, r#""\"\u001b\u{202e}""#),
+            (r#""\\u00eb""#, r#""\\u00eb""#),
+            (r#""\ud83d""#, r#""\ud83d""#),
+        ] {
+            assert_eq!(shown(&format!("[{string}]"), 1_000).0, format!("[\n  {expected}\n]"));
+        }
     }
 
     #[test]
