@@ -28,7 +28,8 @@ impl Frame {
 }
 
 /// The message for the parameters `done` and `count`. They are a code and a number, so a link cannot put its own text on a page.
-/// The code ends in `-some` if the action has left out a part.
+/// The code ends in `-some` if the action has left out a part. The messages name what happened, because the state can change
+/// while they are shown.
 pub(super) fn notice(done: &str, count: u64) -> Option<String> {
     let action = done.strip_suffix("-some").unwrap_or(done);
     let entries = counted(count, "entry was", "entries were");
@@ -42,14 +43,14 @@ pub(super) fn notice(done: &str, count: u64) -> Option<String> {
         ("redrive", _) => format!("{letters} returned to the group."),
         ("discard", _) => format!("{letters} discarded."),
         ("repeat", _) => "The schedule was saved.".to_owned(),
-        ("pause-schedule", _) => "The schedule is paused.".to_owned(),
-        ("resume-schedule", _) => "The schedule continues.".to_owned(),
+        ("pause-schedule", _) => "The schedule was paused.".to_owned(),
+        ("resume-schedule", _) => "The schedule was resumed.".to_owned(),
         ("delete-schedule", 0) => "Nothing changed: the stream has no such schedule.".to_owned(),
         ("delete-schedule", _) => "The schedule was deleted.".to_owned(),
         ("run" | "trigger-schedule", _) => format!("{entries} appended."),
         ("cancel" | "cancel-job", _) => format!("{entries} cancelled."),
-        ("pause", _) => "The group is paused.".to_owned(),
-        ("resume", _) => "The group delivers entries again.".to_owned(),
+        ("pause", _) => "The group was paused.".to_owned(),
+        ("resume", _) => "The group was resumed.".to_owned(),
         ("policy", _) => "The policy was changed.".to_owned(),
         ("retention", _) => "The retention was changed.".to_owned(),
         ("move", _) => "The group was moved.".to_owned(),

@@ -35,7 +35,7 @@ fn actions_on_a_follower_change_the_stream_and_its_group() {
         act("redrive", "", "1 dead letter was returned").await;
         act("pause", "", "The group is paused").await;
         assert_eq!(redis.ask("XREADGROUP GROUP g ada STREAMS s >").await, "nil[]");
-        act("resume", "", "delivers entries again").await;
+        act("resume", "", "The group was resumed").await;
         assert_eq!(
             redis.ask("XREADGROUP GROUP g ada COUNT 2 STREAMS s >").await,
             r#"[["s" [["2-0" ["a" "b"]] ["3-0" ["a" "b"]]]]]"#
@@ -176,7 +176,7 @@ fn a_recurring_schedule_is_added_and_controlled_and_its_job_cancelled() {
         let act = async |action: &str| {
             browser.act_after(&format!("do={action}-schedule&stream=s&schedule=%3Cb%3Eyearly"), "", &["yearly"]).await
         };
-        act("pause").await.check(200, &["The schedule is paused", "Resume"]);
+        act("pause").await.check(200, &["The schedule was paused", "Resume"]);
         act("trigger").await.check(200, &["1 entry was appended", "1 appended"]);
         act("delete").await.check(200, &["The schedule was deleted"]);
         let id = redis.ask("XADD s * a 1").await;
