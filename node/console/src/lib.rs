@@ -7,6 +7,7 @@
 //! - [`visit`] finds the user of a request among the [`sessions`], and turns a page or a [`failure`] into a response.
 //! - [`pages`] has a file for each page, and [`actions`] has the forms that change something. Their HTML is in `templates/`.
 //! - [`archive`] has the audit log and the pages of an undo, whose work runs in the [`background`].
+//! - [`recent_usage`] finds the users who cause the present load.
 //! - [`parameters`], [`filters`] and [`position`] parse what users send.
 //! - [`links`], [`text`], [`json`], [`reason`] and [`retention`] produce what they see, and [`download`] what they save.
 
@@ -27,6 +28,7 @@ mod position;
 mod reason;
 mod reason_counts;
 mod reason_ids;
+mod recent_usage;
 mod retention;
 mod sessions;
 mod text;
@@ -68,7 +70,12 @@ pub fn handler(
     admin: Admin,
     options: Options,
 ) -> impl Fn(Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + 'static {
-    let console = Arc::new(Console { admin, sessions: Sessions::new(options.has_tls), background: Arc::default() });
+    let console = Arc::new(Console {
+        admin,
+        sessions: Sessions::new(options.has_tls),
+        background: Arc::default(),
+        recent_usage: Arc::default(),
+    });
     // A form that is refused shows this page at its own address, and a login leads back to that address.
     let archive_page = || get(page(|visit| Box::pin(archive::overview::show(visit))));
     let router = Router::new()

@@ -35,6 +35,17 @@ pub(super) fn key(key: &Key) -> String {
     to("/key", &[("key", key.as_str())])
 }
 
+/// The entries of a stream that have this value in its key field.
+pub(super) fn history(of: &StreamName, key: &str) -> String {
+    to(&stream("/stream", of), &[("key", key)])
+}
+
+/// The form that searches the archive for this key, or for all keys if a form cannot hold its name.
+pub(super) fn archive_search(key: &Key) -> String {
+    let name = str::from_utf8(key.as_bytes()).ok().filter(|name| !name.contains(char::is_control));
+    to("/archive", &[("key", name.unwrap_or_default()), ("db", &key.db().to_string())])
+}
+
 /// The form of an action on one entry of a group.
 pub(super) fn entry_action(action: &str, stream: &StreamName, of: &GroupName, id: &EntryId) -> String {
     to(&group(&to("/action", &[("do", action)]), stream, of), &[("id", &id.to_string())])

@@ -14,6 +14,9 @@ const PREVIEW_FIELDS: usize = 8;
 /// What [`value`] returns for no bytes.
 pub(super) const EMPTY: &str = "\"\"";
 
+/// What the progress of a group counts. The state does not record which entries were acknowledged.
+pub(super) const PROGRESS: &str = "Entries that the group has acknowledged, given up or skipped, or that were deleted";
+
 /// A number, or a reference to one. Templates pass either.
 pub(super) trait Number: askama::PrimitiveType<Value = u64> {}
 impl<T: askama::PrimitiveType<Value = u64>> Number for T {}
@@ -112,6 +115,14 @@ pub(super) fn date_of(id: &EntryId, now_ms: impl Number) -> String {
 /// How long ago something happened, without the milliseconds that would change with every update.
 pub(super) fn ago(ms: impl Number) -> String {
     if ms.get() < 1_000 { "just now".to_owned() } else { format!("{} ago", duration(ms)) }
+}
+
+/// When a scheduled entry is due. It stays beyond that time while its stream has no room.
+pub(super) fn due(due_ms: impl Number, now_ms: impl Number) -> String {
+    match due_ms.get().checked_sub(now_ms.get()) {
+        Some(left_ms) => format!("in {}", duration(left_ms)),
+        None => format!("overdue by {}", duration(now_ms.get() - due_ms.get())),
+    }
 }
 
 /// How long ago the time in an id was; empty if the id is no time.

@@ -10,11 +10,13 @@ use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use millstream_node_admin::Admin;
 use millstream_node_service::{Caller, Origin};
+use millstream_streams::redis::table;
 
 use super::background::Background;
 use super::failure::{Failure, Result, sentence};
 use super::frame::{self, Frame};
 use super::parameters::Parameters;
+use super::recent_usage::RecentUsage;
 use super::sessions::Sessions;
 use super::{links, text};
 
@@ -28,12 +30,14 @@ pub(super) struct Console {
     pub(super) admin: Admin,
     pub(super) sessions: Sessions,
     pub(super) background: Arc<Background>,
+    pub(super) recent_usage: Arc<RecentUsage>,
 }
 
 /// A request of a user.
 pub(super) struct Visit {
     pub(super) admin: Admin,
     pub(super) background: Arc<Background>,
+    pub(super) recent_usage: Arc<RecentUsage>,
     pub(super) caller: Caller,
     pub(super) frame: Frame,
     pub(super) parameters: Parameters,
@@ -48,6 +52,8 @@ struct FailurePage<'a> {
     failure: &'a Failure,
     /// The page may work later, so the script keeps requesting it.
     is_live: bool,
+    /// The page that searches the archive for the deletion of what is missing.
+    undo: Option<String>,
 }
 
 type Show = for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Response>>;
@@ -91,7 +97,9 @@ impl Console {
             now_ms: self.admin.now_ms(),
         };
         let (admin, background) = (self.admin.clone(), self.background.clone());
-        let mut visit = Visit { admin, background, caller, frame, parameters, form: Parameters::default() };
+        let recent_usage = self.recent_usage.clone();
+        let mut visit =
+            Visit { admin, background, recent_usage, caller, frame, parameters, form: Parameters::default() };
         let shown = async {
             if is_post {
                 visit.form = form(request).await?;
@@ -101,7 +109,9 @@ impl Console {
         shown.await.unwrap_or_else(|failure| {
             visit.report(&failure);
             let is_live = !is_post && matches!(failure.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::NOT_FOUND);
-            (failure.status, render(&FailurePage { frame: &visit.frame, failure: &failure, is_live })).into_response()
+            let undo = visit.undo_link().filter(|_| failure.status == StatusCode::NOT_FOUND);
+            (failure.status, render(&FailurePage { frame: &visit.frame, failure: &failure, is_live, undo }))
+                .into_response()
         })
     }
 
@@ -113,6 +123,17 @@ impl Console {
 }
 
 impl Visit {
+    pub(super) fn has_archive(&self) -> bool {
+        self.frame.is_standby || self.admin.service.node().config().archive.store.is_some()
+    }
+
+    /// Returns `None` unless the address names a stream or another key, and the user can search the archive for it.
+    fn undo_link(&self) -> Option<String> {
+        self.caller.check(const { table::named("cluster|archive") }, std::iter::empty()).ok()?;
+        let key = ["stream", "key"].into_iter().find_map(|name| self.parameters.optional_key(name).ok()?)?;
+        self.has_archive().then(|| links::archive_search(&key))
+    }
+
     /// Adds a failure to ACL LOG if the user lacks a permission.
     pub(super) fn report(&self, failure: &Failure) {
         if let Some(denied) = &failure.denied {

@@ -3,9 +3,11 @@
 mod actions;
 mod archive;
 mod dead_letters;
+mod lists;
 mod pages;
 mod protection;
 mod settings;
+mod states;
 
 use millstream_node::config::Config;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -34,6 +36,14 @@ impl Page {
     fn next(&self) -> Option<String> {
         let (_, rest) = self.body.split_once("rel=\"next\" href=\"")?;
         Some(rest.split_once('"')?.0.replace("&#38;", "&"))
+    }
+
+    /// The address of the first link with this content.
+    #[track_caller]
+    fn link(&self, content: &str) -> String {
+        let (before, _) = self.body.split_once(&format!(">{content}</a>")).expect("a link with this content");
+        let (_, rest) = before.rsplit_once("href=\"").expect("an address");
+        rest.split('"').next().unwrap_or_default().replace("&#38;", "&")
     }
 
     /// The value of a hidden field.

@@ -35,7 +35,7 @@ fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
         let (browser, before) = (Browser::new(&cluster, follower), cluster.status(leader).last_log_index);
         for (link, parts) in [
             ("/", &["<x>s", "<x>g", "Dead letters</span>"][..]),
-            ("/?prefix=<x>", &["<x>g"]),
+            ("/?streams=<x>&groups=<x>", &["<x>g"]),
             ("/streams", &["<x>s", "<x>d"]),
             ("/usage", &["<x>s", "default"]),
             ("/stream?stream=<x>s", &["<x>f", "<x>v", "Live tail"]),
@@ -168,7 +168,7 @@ fn lists_and_searches_continue_on_further_pages() {
             ("/stream?stream=s&field=kind&value=even", &even),
             ("/stream?stream=s&from=0&value=even", &even),
             ("/stream?stream=s&field=item&value=even", &[]),
-            ("/streams?prefix=item", &all),
+            ("/streams?streams=item", &all),
             ("/stream/groups?stream=s", &all),
             ("/keys?match=item", &all),
             ("/key?key=list", &all),

@@ -36,9 +36,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
 
 /// `problem` says why a form has started no task.
 pub(super) async fn with_problem(visit: &Visit, problem: Option<String>) -> Result<Response> {
-    let Visit { admin, caller, frame, form, background, .. } = visit;
+    let Visit { admin, caller, frame, background, .. } = visit;
     check(visit, READ)?;
-    let has_archive = frame.is_standby || admin.service.node().config().archive.store.is_some();
+    let has_archive = visit.has_archive();
+    // A link can fill in the form.
+    let form = if visit.form.0.is_empty() { &visit.parameters } else { &visit.form };
     let content = background.listing.content(admin).await;
     let tasks = background.tasks.all();
     let is_final = content.is_some() && !tasks.iter().any(|task| task.is_running());

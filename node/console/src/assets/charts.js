@@ -17,7 +17,9 @@ function load() {
   }
 }
 
-const history = load();
+// An action such as the move of a group changes counters in one step, which is no rate.
+/** @type {Map<string, Sample[]>} */
+const history = document.getElementById("notice") ? new Map() : load();
 
 function save() {
   try {

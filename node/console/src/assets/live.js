@@ -5,16 +5,44 @@ const INTERVAL_MS = 2000;
 /** The first update comes sooner, because rates need two samples. */
 const FIRST_INTERVAL_MS = 1000;
 const TIMEOUT_MS = 5000;
+/** How long a page that is updated shows the result of an action. */
+const NOTICE_MS = 15_000;
 
 const toggle = /** @type {HTMLButtonElement} */ (document.getElementById("live"));
 const events = /** @type {HTMLElement} */ (document.getElementById("events"));
 const node = /** @type {HTMLElement} */ (document.getElementById("node"));
 let lastLeader = node.dataset.leader;
 let lastUpdate = new Date();
+let isOffline = false;
 
 /** Returns true if the page has content that changes. The status of the node alone is no reason for requests. */
 function isLive() {
   return document.querySelector("main [data-live]:not(#warning)") !== null && document.querySelector("[data-final]") === null;
+}
+
+/**
+ * Returns true if an update could remove rows or text that the user has selected. Warnings about the cluster never wait.
+ * @param {Element} region
+ */
+function isHeld(region) {
+  if (region.matches("#node, #warning")) return false;
+  const selection = getSelection();
+  const hasText = selection?.type === "Range" && document.activeElement?.nodeName !== "INPUT" && selection.containsNode(region, true);
+  return hasText || region.querySelector("tbody input:checked") !== null;
+}
+
+/** The button says "Live" only while the whole page is. */
+function showState() {
+  let [look, label, title] = ["good", "Live", "Turn the updates off"];
+  if (toggle.ariaPressed !== "true") {
+    [look, label, title] = ["plain", "Not live", "Turn the updates on"];
+  } else if (isOffline) {
+    [look, label] = ["bad", "Not live"];
+  } else if ([...document.querySelectorAll("[data-live]")].some(isHeld)) {
+    [look, label, title] = ["warn", "Partly live", "The part in which you have selected something is not updated"];
+  }
+  Object.assign(toggle, { className: `quiet ${look}`, title, hidden: !isLive() });
+  if (toggle.textContent !== label) toggle.textContent = label;
 }
 
 /** @param {Node} item */
@@ -90,7 +118,8 @@ async function update() {
   if (!regions.every(freshOf)) return location.reload();
 
   const focused = document.activeElement;
-  for (const region of regions) patch(region, /** @type {HTMLElement} */ (freshOf(region)));
+  for (const region of regions) if (!isHeld(region)) patch(region, /** @type {HTMLElement} */ (freshOf(region)));
+  if (NOTICE_MS < performance.now()) document.getElementById("notice")?.remove();
   // Sorting moves rows, which takes the focus from them.
   dispatchEvent(new Event("update"));
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
@@ -104,20 +133,19 @@ async function update() {
 }
 
 async function poll() {
-  const isSelecting = getSelection()?.type === "Range" && document.activeElement?.nodeName !== "INPUT";
-  // An update could remove rows that the user has selected.
-  const hasSelectedRows = document.querySelector("tbody input:checked") !== null;
-  if (toggle.ariaPressed === "true" && !document.hidden && !isSelecting && !hasSelectedRows) {
+  if (toggle.ariaPressed === "true" && !document.hidden) {
     try {
       await update();
+      isOffline = false;
       announce("offline", "bad");
     } catch {
+      isOffline = true;
       node.replaceChildren(Object.assign(document.createElement("span"), { className: "dot bad" }), "No connection");
       const advice = "The console keeps trying. The consoles of the other nodes show the same data.";
       announce("offline", "bad", `This node does not answer. The page shows the state at ${timeOf(lastUpdate)}. ${advice}`);
     }
   }
-  toggle.hidden = !isLive();
+  showState();
   if (isLive()) setTimeout(poll, INTERVAL_MS);
 }
 
@@ -159,7 +187,11 @@ function enhanceForms() {
 cleanAddress();
 enhanceForms();
 if (isLive()) {
-  toggle.hidden = false;
-  toggle.addEventListener("click", () => (toggle.ariaPressed = String(toggle.ariaPressed !== "true")));
+  showState();
+  toggle.addEventListener("click", () => {
+    toggle.ariaPressed = String(toggle.ariaPressed !== "true");
+    showState();
+  });
+  for (const name of ["change", "selectionchange"]) document.addEventListener(name, showState);
   setTimeout(poll, FIRST_INTERVAL_MS);
 }

@@ -1,4 +1,5 @@
-// Sorts the rows of a table by a column, and selects all of them. Both concern only the rows of this page.
+// Sorts the rows of a table by a column, and selects all of them. It knows only the rows of this page, so it sorts only tables with
+// `data-complete`, which have no other rows.
 
 /** It compares the numbers within texts by their values, which also sorts ids. */
 const collator = new Intl.Collator("en", { numeric: true });
@@ -22,7 +23,7 @@ function valueOf(cell) {
 }
 
 function sortableHeads() {
-  return /** @type {NodeListOf<HTMLTableCellElement>} */ (document.querySelectorAll("th[data-sortable]"));
+  return /** @type {NodeListOf<HTMLTableCellElement>} */ (document.querySelectorAll("[data-complete] th[data-sortable]"));
 }
 
 function sortTables() {
@@ -65,8 +66,12 @@ function addSelectAll(head) {
   head.append(all);
 }
 
-/** An update can bring new tables. */
+/** An update can bring new tables, and a table can outgrow its page. */
 function enhanceTables() {
+  for (const button of document.querySelectorAll("table:not([data-complete]) button.sort")) {
+    button.closest("th")?.removeAttribute("aria-sort");
+    button.replaceWith(...button.childNodes);
+  }
   for (const head of sortableHeads()) {
     if (head.querySelector("button")) continue;
     const button = Object.assign(document.createElement("button"), { type: "button", className: "sort" });

@@ -17,6 +17,7 @@ const EXPIRY_WARNING_MS: u64 = 30 * 86_400_000;
 struct Cluster<'a> {
     frame: &'a Frame,
     cluster: ClusterView,
+    has_http_api: bool,
 }
 
 impl Cluster<'_> {
@@ -75,5 +76,7 @@ fn is_reachable(node: &NodeView) -> bool {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    Ok(render(&Cluster { frame: &visit.frame, cluster: visit.admin.cluster_for(&visit.caller).await? }))
+    let cluster = visit.admin.cluster_for(&visit.caller).await?;
+    let has_http_api = visit.admin.service.node().config().http_api;
+    Ok(render(&Cluster { frame: &visit.frame, cluster, has_http_api }))
 }

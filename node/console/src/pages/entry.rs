@@ -5,9 +5,10 @@ use axum::response::Response;
 use millstream_node_admin::Explanation;
 use millstream_proto::v1::Finding;
 use millstream_streams::redis::table;
-use millstream_streams::{EntryId, GroupName, Query, RangeQuery, StreamName};
+use millstream_streams::{Entry, EntryId, GroupName, Query, RangeQuery, StreamName};
 
 use super::heads::may;
+use super::origin::Origin;
 use crate::failure::{Result, if_permitted};
 use crate::frame::Frame;
 use crate::json::Value;
@@ -19,6 +20,8 @@ const GROUPS_MAX: usize = 5;
 /// The fields that the page shows, and the bytes of their values together.
 const FIELDS_MAX: usize = 500;
 const VALUE_BYTES_MAX: usize = 256 << 10;
+/// Proxies refuse much longer addresses.
+const LINKED_KEY_BYTES_MAX: usize = 1_024;
 
 #[derive(Template)]
 #[template(path = "entry.html")]
@@ -32,6 +35,9 @@ struct EntryPage<'a> {
     explanations: Vec<(GroupName, Explanation, String)>,
     has_more_groups: bool,
     content: Content,
+    origin: Option<Origin>,
+    /// The page with the entries that have the same value in the key field.
+    history: Option<String>,
     may_acknowledge: bool,
     may_release: bool,
     may_redrive: bool,
@@ -48,11 +54,27 @@ enum Content {
 impl EntryPage<'_> {
     /// An entry that is done changes only by an action, and its explanation may need a search.
     fn is_live(&self) -> bool {
-        use Finding::{Acknowledged, DeadLettered, Filtered, Removed, RemovedBeforeDelivery};
-        let is_done =
-            |finding| matches!(finding, Acknowledged | DeadLettered | Filtered | Removed | RemovedBeforeDelivery);
         self.explanations.iter().any(|(_, explanation, _)| !is_done(explanation.finding))
     }
+
+    /// Cancelling deletes the entry, so it is offered only while a group has yet to process it.
+    fn is_unfinished(&self) -> bool {
+        let will_process = |finding| !is_done(finding) && !matches!(finding, Finding::NotAppended | Finding::Skipping);
+        self.explanations.iter().any(|(_, explanation, _)| will_process(explanation.finding))
+    }
+}
+
+fn is_done(finding: Finding) -> bool {
+    use Finding::{Acknowledged, DeadLettered, Filtered, Removed, RemovedBeforeDelivery};
+    matches!(finding, Acknowledged | DeadLettered | Filtered | Removed | RemovedBeforeDelivery)
+}
+
+/// Returns `None` unless the entry has a value in the key field that an address can hold.
+fn history_link(visit: &Visit, stream: &StreamName, entry: &Entry) -> Option<String> {
+    let field = visit.admin.key_field_of(stream)?.field?;
+    let (_, value) = entry.fields.iter().find(|(name, _)| **name == *field)?;
+    let key = str::from_utf8(value).ok().filter(|key| (1..=LINKED_KEY_BYTES_MAX).contains(&key.len()))?;
+    may(visit, const { table::named("xhistory") }, stream).then(|| links::history(stream, key))
 }
 
 /// The class in the style sheet and the label of a finding about an entry.
@@ -66,7 +88,8 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
         Finding::Held => ("warn", "Held"),
         Finding::Dead => ("bad", "Failed"),
         Finding::DeadLettered => ("bad", "Dead letter"),
-        Finding::Acknowledged => ("good", "Acknowledged"),
+        // A group does not record why an entry is not pending. It may have been skipped, or be a dead letter that was discarded.
+        Finding::Acknowledged => ("plain", "Not pending"),
         Finding::RemovedBeforeDelivery => ("bad", "Never delivered"),
         Finding::Removed => ("plain", "Removed"),
         Finding::Paused => ("info", "Paused"),
@@ -120,6 +143,12 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         Some(None) => Content::Missing,
         None => Content::NotPermitted,
     };
+    let entry = answered.as_ref().and_then(|answered| answered.entries.first());
+    let history = entry.and_then(|entry| history_link(visit, &stream, entry));
+    let origin = match entry {
+        Some(entry) => Origin::of(visit, &stream, entry).await,
+        None => None,
+    };
     let with_lines = |(group, mut explanation)| {
         let lines = reason::take_lines(&mut explanation).unwrap_or_default();
         (group, explanation, lines)
@@ -136,5 +165,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         explanations: explanations.into_iter().map(with_lines).collect(),
         has_more_groups,
         content,
+        origin,
+        history,
     }))
 }

@@ -36,7 +36,10 @@ struct PendingRow {
     stage: (&'static str, &'static str),
     detail: String,
     deliveries: u64,
-    last_failure: Option<Reason>,
+    /// Why the last delivery has ended.
+    reason: Option<Reason>,
+    /// That was no failure: the consumer has asked for a wait.
+    is_wait: bool,
 }
 
 impl PendingRow {
@@ -66,8 +69,8 @@ impl PendingRow {
             }
             PendingStage::Dead => (("bad", "Failed"), String::new()),
         };
-        let last_failure = status.failure.map(|(_, reason)| Reason::of(reason.as_bytes()));
-        Self { id, stage, detail, deliveries: status.delivery_count, last_failure }
+        let reason = status.failure.map(|(_, reason)| Reason::of(reason.as_bytes()));
+        Self { id, stage, detail, deliveries: status.delivery_count, reason, is_wait: status.is_wait }
     }
 }
 

@@ -23,8 +23,10 @@ pub(super) struct StreamHead {
     pub(super) capacity: Option<String>,
     /// `None` if there is no key field, or if the user may not see the counters.
     pub(super) key_field: Option<KeyFieldInfo>,
-    /// `None` unless the stream is full.
+    /// `None` unless the stream is at its capacity or its quota.
     pub(super) full: Option<Explanation>,
+    /// `None` unless the quota of the stream has no more memory.
+    pub(super) memory_quota: Option<String>,
     pub(super) may_append: bool,
     pub(super) may_trim: bool,
     pub(super) may_configure: bool,
@@ -43,10 +45,11 @@ impl StreamHead {
             (None, None)
         };
         Ok(Self {
+            full: info.as_ref().and_then(|_| visit.admin.explain_full_stream(&name)),
+            memory_quota: info.as_ref().and_then(|_| visit.admin.describe_full_memory_quota(&name)),
             key_field,
             info,
             capacity: capacity.map(retention::describe_capacity),
-            full: capacity.and_then(|_| visit.admin.explain_full_stream(&name)),
             offload: visit.admin.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
@@ -63,7 +66,7 @@ impl StreamHead {
     }
 
     pub(super) fn compaction_sentence(&self) -> Option<String> {
-        let CompactionInfo { settings, waits_for, .. } = self.key_field.as_ref()?.compaction.as_deref()?;
+        let CompactionInfo { settings, deleted, waits_for, .. } = self.key_field.as_ref()?.compaction.as_deref()?;
         let mut sentences =
             format!("Compaction keeps {} of each key.", text::counted(settings.keep, "entry", "entries"));
         if let Some(Tombstone { field, value, lifetime_ms }) = &settings.tombstone {
@@ -71,6 +74,7 @@ impl StreamHead {
                 (text::line(field, 200), text::line(value, 200), exact_duration(*lifetime_ms));
             sentences += &format!(" An entry with {field}={value} deletes its key after {lifetime}.");
         }
+        sentences += &format!(" It has deleted {}.", text::counted(deleted, "entry", "entries"));
         if let Some(group) = waits_for {
             sentences += &format!(" It waits for the group {}.", text::name(group));
         }
@@ -104,6 +108,7 @@ pub(super) struct GroupHead {
     pub(super) report: GroupReport,
     /// The class in the style sheet and the label beside the name.
     pub(super) badge: (&'static str, &'static str),
+    pub(super) tenants_on_hold: u64,
     pub(super) may_pause: bool,
     pub(super) may_resume: bool,
     pub(super) may_move: bool,
@@ -113,10 +118,12 @@ impl GroupHead {
     pub(super) async fn read(visit: &Visit) -> Result<Self> {
         let (stream, group) = visit.parameters.stream_and_group()?;
         let report = visit.admin.group_for(&visit.caller, &stream, &group).await?;
-        // Resuming also closes a circuit breaker.
-        let is_stopped = report.health == GroupHealth::Paused;
+        let tenants_on_hold = visit.admin.tenants_on_hold(&stream, &group);
+        // Resuming also closes a circuit breaker, and ends the holds of tenants.
+        let is_stopped = report.health == GroupHealth::Paused || 0 < tenants_on_hold;
         Ok(Self {
             badge: badge(&report),
+            tenants_on_hold,
             may_pause: !report.is_paused && may(visit, const { table::named("xgroup|pause") }, &stream),
             may_resume: is_stopped && may(visit, const { table::named("xgroup|resume") }, &stream),
             may_move: may(visit, const { table::named("xgroup|setid") }, &stream),
@@ -135,6 +142,10 @@ impl GroupHead {
             _ => self.badge,
         };
         Self { badge, ..self }
+    }
+
+    pub(super) fn resume_label(&self) -> &'static str {
+        if self.report.health == GroupHealth::Paused { "Resume" } else { "End the holds" }
     }
 
     pub(super) fn link(&self, path: &str) -> String {

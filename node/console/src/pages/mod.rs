@@ -5,15 +5,18 @@ pub(super) mod dead_letters;
 pub(super) mod entries;
 pub(super) mod entry;
 pub(super) mod group;
+mod group_table;
 pub(super) mod groups;
 pub(super) mod heads;
 pub(super) mod key;
 pub(super) mod keys;
 pub(super) mod login;
+mod origin;
 pub(super) mod overview;
 pub(super) mod policy;
 mod redis;
 pub(super) mod scheduled;
+mod sorted_list;
 pub(super) mod streams;
 pub(super) mod usage;
 

@@ -1,6 +1,7 @@
 //! What each user does, and how full the quotas are.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use askama::Template;
 use axum::response::Response;
@@ -10,8 +11,8 @@ use millstream_streams::{QuotaInfo, QuotaLimit};
 use super::ROWS;
 use crate::failure::Result;
 use crate::frame::Frame;
-use crate::text;
 use crate::visit::{Visit, render};
+use crate::{recent_usage, text};
 
 #[derive(Template)]
 #[template(path = "usage.html")]
@@ -62,9 +63,19 @@ fn percent(info: &QuotaInfo) -> u64 {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let answers = visit.admin.usage_for(&visit.caller).await?;
+    let mut answers = visit.admin.usage_for(&visit.caller).await?;
+    let mut recent = visit.recent_usage.compare(&answers);
+    if recent.is_none() {
+        tokio::time::sleep(recent_usage::INTERVAL).await;
+        answers = visit.admin.usage_for(&visit.caller).await?;
+        recent = visit.recent_usage.compare(&answers);
+    }
+    let places: BTreeMap<_, _> =
+        recent.into_iter().flatten().enumerate().map(|(place, usage)| (usage.user, place)).collect();
     let nodes = millstream_health::nodes(&answers.iter().map(|node| node.node_id).collect());
     let mut users = millstream_health::usage::busiest_first(answers.into_iter().flat_map(|node| node.users));
+    // The rows have the totals, from which the browser computes rates.
+    users.sort_by_key(|usage| places.get(&usage.user).copied());
     let mut is_shortened = ROWS < users.len();
     users.truncate(ROWS);
     let mut quotas = visit.admin.quotas_for(&visit.caller).ok();
