@@ -5,7 +5,7 @@
 # Usage: node/interop/console/run.sh [OPTIONS OF `playwright test`]
 #
 #   MILLSTREAM_CHROMIUM=PROGRAM   the browser [default: chromium in the PATH]
-#   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at the width of a phone
+#   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at several widths
 #   MILLSTREAM_NODE=PROGRAM       the program of the nodes [default: the release build]
 set -euo pipefail
 
