@@ -1,5 +1,7 @@
 // On every page and at every width, each control can be reached, and nothing is cut off.
 
+/* global document, innerHeight, NodeFilter, Range, scrollBy, scrollTo */
+
 import { join } from "node:path";
 
 import { expect } from "@playwright/test";

@@ -85,8 +85,9 @@ async function prepareLongNames(cluster) {
   const group = "notification-service.webhook_dispatcher_for_enterprise_customers";
   const consumer = "webhook-dispatcher-7c9f8d6b54-x2kqp.production.svc.cluster.local";
   const reason = "ConnectionError: HTTPSConnectionPool(host='hooks.customer-with-a-long-name.example.com', port=443): Max retries exceeded";
+  const callback = `https://hooks.customer-with-a-long-name.example.com/v1/events/${"0123456789abcdef".repeat(4)}`;
   for (let n = 0; n < 8; n++) {
-    const body = `{"name":"Zo\\u00eb","callback":"https://hooks.customer-with-a-long-name.example.com/v1/events/${"0123456789abcdef".repeat(4)}"}`;
+    const body = `{"name":"Zo\\u00eb","callback":"${callback}"}`;
     await call(`XADD ${stream} * tenant tenant-${n} subscription 3f2b8c1e-9d4a-4e7b-b6a1-5c0d9e8f7a6${n} body`, body);
   }
   await call(`XKEYFIELD ${stream} subscription`);
