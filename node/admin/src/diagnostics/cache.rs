@@ -55,7 +55,11 @@ impl<Request: PartialEq, Value> Cache<Request, Value> {
         }
         let (value, work) = compute.await;
         let value = Arc::new(value);
-        if WORK_MIN <= work && kept.len() < RESULTS_MAX {
+        if WORK_MIN <= work {
+            // A page that an operator has left must give way to the one that polls now.
+            if kept.len() == RESULTS_MAX {
+                kept.remove(0);
+            }
             // Different requests share the time of the node.
             let until = Instant::now() + kept_for(work * (kept.len() as u64 + 1));
             kept.push(Kept { user, request, until, value: value.clone() });
@@ -83,5 +87,15 @@ mod tests {
         assert_eq!((get("a", 200_000, 3).await, get("a", 200_000, 4).await, get("b", 200_000, 5).await), (3, 3, 5));
         tokio::time::advance(Duration::from_secs(10)).await;
         assert_eq!((get("a", 200_000, 6).await, get("b", 200_000, 7).await), (6, 5));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_result_replaces_the_oldest_one() {
+        let cache = Cache::default();
+        let get = async |page: usize, value: u32| *cache.get_for(None, page, async { (value, 200_000) }).await;
+        for page in 0..=RESULTS_MAX {
+            get(page, 1).await;
+        }
+        assert_eq!((get(RESULTS_MAX, 2).await, get(1, 2).await, get(0, 2).await), (1, 1, 2));
     }
 }

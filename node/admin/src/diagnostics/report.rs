@@ -9,7 +9,7 @@ use millstream_streams::{GroupHealth, GroupReport, ReportCursor, ReportPage, Rep
 
 use super::count_letters;
 use super::group_list::{GroupFilter, GroupList, StreamFilter};
-use super::report_cache::{Report, Request};
+use super::report_cache::Report;
 use super::rows::{FirstRows, name_contains};
 use crate::{Admin, Result};
 
@@ -33,8 +33,7 @@ impl Admin {
             StreamFilter::Prefix(_) | StreamFilter::Containing(_) => None,
         };
         caller.check(const { table::named("xinfo|groups") }, named.into_iter())?;
-        let request = Request::Groups(list.clone());
-        Ok(self.reports.groups.get(Some(caller), request, self.compute_report(Some(caller), list)).await)
+        Ok(self.reports.groups.get(Some(caller), list.clone(), self.compute_report(Some(caller), list)).await)
     }
 
     /// Returns the totals and the extremes of all groups, without their dead letters. It may be as old as a [report](Self::report).
@@ -42,7 +41,7 @@ impl Admin {
         // To a node that is still catching up after its start, old dead letters would seem new.
         let is_current = self.replica.health().check().is_ok();
         let list = GroupList::worst(None, 0);
-        let report = self.reports.groups.get(None, Request::Metrics, self.compute_report(None, &list)).await;
+        let report = self.reports.metrics.get(None, (), self.compute_report(None, &list)).await;
         if is_current {
             *self.reports.last_for_metrics.lock() = Some(report.clone());
         }

@@ -41,15 +41,11 @@ impl Report {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Request {
-    Metrics,
-    Groups(GroupList),
-}
-
 #[derive(Default)]
 pub(crate) struct ReportCache {
-    pub(super) groups: Cache<Request, Report>,
+    pub(super) groups: Cache<GroupList, Report>,
+    /// A cache of its own, so that lists neither delay nor displace the report for the metrics.
+    pub(super) metrics: Cache<(), Report>,
     pub(super) streams: Cache<StreamList, StreamPage>,
     /// The next report for the metrics is compared with this one.
     pub(super) last_for_metrics: parking_lot::Mutex<Option<Arc<Report>>>,
