@@ -12,12 +12,16 @@ pub(super) struct Failure {
     pub(super) title: &'static str,
     pub(super) message: String,
     /// The refusal to report, if the user lacks a permission.
-    pub(super) denied: Option<Denied>,
+    pub(super) denied: Option<Box<Denied>>,
+    /// The refusal that a form may be able to explain in its own words.
+    pub(super) refusal: Option<Box<Refusal>>,
+    /// The name of the input that is wrong, and its row among those with that name.
+    pub(super) input: Option<(&'static str, usize)>,
 }
 
 impl Failure {
     pub(super) fn new(status: StatusCode, title: &'static str, message: impl Into<String>) -> Self {
-        Self { status, title, message: message.into(), denied: None }
+        Self { status, title, message: message.into(), denied: None, refusal: None, input: None }
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> Self {
@@ -26,6 +30,15 @@ impl Failure {
 
     pub(super) fn not_found(message: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "Not found", message)
+    }
+
+    /// The action no longer fits the state, which has changed since the user saw it.
+    pub(super) fn outdated(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, "Changed meanwhile", message)
+    }
+
+    pub(super) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", message)
     }
 
     pub(super) fn internal(problem: &str) -> Self {
@@ -48,53 +61,36 @@ pub(super) fn sentence(problem: impl ToString) -> String {
     text + "."
 }
 
+/// A sentence about `subject`. Some problems continue it, as "must not be empty" does, and the others stand alone.
+pub(super) fn about(subject: &str, problem: &str) -> String {
+    const VERBS: [&str; 10] =
+        ["begins", "belongs", "can", "cannot", "contains", "ends", "is", "must", "needs", "never"];
+    if problem.split_once(' ').is_some_and(|(word, _)| VERBS.contains(&word)) {
+        sentence(format!("{subject} {problem}"))
+    } else {
+        sentence(problem)
+    }
+}
+
 impl From<Denied> for Failure {
     fn from(denied: Denied) -> Self {
         let failure = Self::new(StatusCode::FORBIDDEN, "No permission", sentence(&denied));
-        Self { denied: Some(denied), ..failure }
+        Self { denied: Some(Box::new(denied)), ..failure }
     }
 }
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::StreamNotFound { .. } | Refusal::GroupNotFound { .. } => Self::not_found(sentence(refusal)),
-            Refusal::InvalidArgument { ref field, .. } | Refusal::LimitExceeded { ref field, .. } => {
-                let label = label_for(field).unwrap_or(field);
-                Self::invalid(sentence(refusal.to_string().replacen(field, label, 1)))
+        let failure = match &refusal {
+            Refusal::StreamNotFound { .. } | Refusal::GroupNotFound { .. } => Self::not_found(sentence(&refusal)),
+            Refusal::InvalidArgument { field, problem } => {
+                Self::invalid(about(&format!("the {}", field.replace(['.', '_'], " ")), problem))
             }
-            refusal => Self::invalid(sentence(refusal)),
-        }
+            Refusal::NoKeyField { .. } => Self::invalid("The stream has no key field. Set one on its page first."),
+            _ => Self::invalid(sentence(&refusal)),
+        };
+        Self { refusal: Some(Box::new(refusal)), ..failure }
     }
-}
-
-/// The label that a field of a refusal has in the forms.
-fn label_for(field: &str) -> Option<&'static str> {
-    Some(match field {
-        "policy.lease_ms" => "the lease",
-        "policy.backoff.min_ms" => "the first backoff",
-        "policy.backoff.max_ms" => "the longest backoff",
-        "policy.jitter_percent" => "the jitter",
-        "policy.max_deliveries" => "the maximum of deliveries",
-        "policy.dead_letter_stream" => "the dead-letter stream",
-        "policy.max_wait_ms" => "the longest wait",
-        "policy.deadline_field" => "the deadline field",
-        "policy.circuit_breaker.failures" => "the number of failures in a row",
-        "policy.circuit_breaker.pause_ms" => "the pause",
-        "policy.max_in_flight" => "the maximum in flight",
-        "policy.max_in_flight_per_consumer" => "the maximum for each consumer",
-        "policy.max_in_flight_per_tenant" => "the maximum for each tenant",
-        "policy.rate_limit.entries" => "the rate limit",
-        "policy.rate_limit.period_ms" => "the period",
-        "policy.rate_limit.field" => "the rate field",
-        "policy.rate_limit.burst" => "the burst",
-        "policy.ordering_key" => "the ordering key",
-        "policy.priority_field" => "the priority field",
-        "policy.fairness_field" => "the fairness field",
-        "policy.lookahead" => "the lookahead",
-        "retention.max_age_ms" => "the maximum age",
-        _ => return None,
-    })
 }
 
 impl From<service::Error> for Failure {
@@ -119,7 +115,7 @@ impl From<service::Error> for Failure {
                     .to_owned()
             }
         };
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", message)
+        Self::unavailable(message)
     }
 }
 

@@ -8,7 +8,7 @@
 //! - [`pages`] has a file for each page, and [`actions`] has the forms that change something. Their HTML is in `templates/`.
 //! - [`archive`] has the audit log and the pages of an undo, whose work runs in the [`background`].
 //! - [`recent_usage`] finds the users who cause the present load.
-//! - [`parameters`], [`filters`] and [`position`] parse what users send.
+//! - [`parameters`], [`input`], [`quoted`], [`filters`] and [`position`] parse what users send.
 //! - [`links`], [`text`], [`json`], [`reason`] and [`retention`] produce what they see, and [`download`] what they save.
 
 mod actions;
@@ -20,11 +20,13 @@ mod failure;
 mod filters;
 mod frame;
 mod guard;
+mod input;
 mod json;
 mod links;
 mod pages;
 mod parameters;
 mod position;
+mod quoted;
 mod reason;
 mod reason_counts;
 mod reason_ids;

@@ -1,5 +1,7 @@
 //! The parameters of an address, and the fields of a form.
 
+use std::num::IntErrorKind;
+
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{ConsumerName, EntryId, GroupName, ScheduleName, StreamName};
 
@@ -76,13 +78,9 @@ impl Parameters {
         self.optional_id("id")?.ok_or_else(|| missing("id"))
     }
 
-    /// A whole number, which may have commas between its thousands. `label` names it in an error.
+    /// A [`whole_number`]. `label` names it in an error.
     pub(super) fn number(&self, name: &str, label: &str) -> Result<Option<u64>> {
-        let parse = |text: &str| {
-            let is_grouped = text.split(',').skip(1).all(|digits| digits.len() == 3);
-            let number = text.replace(',', "").parse().ok().filter(|_| is_grouped);
-            number.ok_or_else(|| Failure::invalid(format!("{label} must be a whole number.")))
-        };
+        let parse = |text| whole_number(text).map_err(|problem| Failure::invalid(format!("{label} {problem}.")));
         self.get(name).map(str::trim).filter(|text| !text.is_empty()).map(parse).transpose()
     }
 
@@ -96,6 +94,16 @@ impl Parameters {
         let kept = kept.iter().flat_map(|name| self.all(name).map(|value| (*name, value)));
         let kept = kept.filter(|(name, value)| matches!(*name, "group" | "consumer") || !value.is_empty());
         links::to(path, &kept.chain(added.iter().copied()).collect::<Vec<_>>())
+    }
+}
+
+/// It may have commas between its thousands. The error continues a sentence that begins with the name of the number.
+pub(super) fn whole_number(text: &str) -> std::result::Result<u64, &'static str> {
+    let is_grouped = text.split(',').skip(1).all(|digits| digits.len() == 3);
+    match text.replace(',', "").parse::<u64>() {
+        Ok(number) if is_grouped => Ok(number),
+        Err(error) if *error.kind() == IntErrorKind::PosOverflow => Err("is too large"),
+        _ => Err("must be a whole number"),
     }
 }
 

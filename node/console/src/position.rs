@@ -2,15 +2,21 @@
 
 use millstream_streams::EntryId;
 use millstream_text::Error;
-use millstream_text::duration;
+use millstream_text::duration::{self, Unit};
 use millstream_text::time::{self, Direction, Zone};
 
 use super::failure::{Failure, Result};
 
-/// Parses a duration with units, such as `500ms` or `1h 30m`, to milliseconds. `label` names it in an error.
-pub(super) fn duration_ms(text: &str, label: &str) -> Result<u64> {
-    let ms = duration::parse(text).and_then(|time| u64::try_from(time.as_millis()).map_err(|_| Error::Overflow));
-    ms.map_err(|error| invalid(&format!("{label} must be a duration with a unit, such as 30s or 5m"), &error))
+/// Parses a duration with units, such as `500ms` or `1h 30m`, to milliseconds. The error continues a sentence that begins with the
+/// name of the duration.
+pub(super) fn duration_ms(text: &str) -> std::result::Result<u64, &'static str> {
+    duration::parse(text).and_then(|time| Unit::Milliseconds.count(time)).map_err(|error| match error {
+        Error::Overflow => "is too long",
+        Error::Negative => "must not be negative",
+        Error::NotWhole(_) => "must be a whole number of milliseconds",
+        Error::CalendarUnit => "must be in days, such as 30d, because months and years have no fixed length",
+        _ => "must be a duration with a unit, such as 30s or 5m",
+    })
 }
 
 /// The text with one unit that [`duration_ms`] reads as exactly this duration.
@@ -24,14 +30,14 @@ pub(super) fn first_id(text: &str, now_ms: u64) -> Result<EntryId> {
     if let Ok(id) = EntryId::parse_with_seq(text.trim(), 0) {
         return Ok(id);
     }
-    let time = time::parse(text, Zone::Utc).map_err(|error| invalid(ADVICE, &error))?;
+    let time = time::parse(&with_joined_offset(text), Zone::Utc).map_err(|error| invalid(ADVICE, &error))?;
     Ok(EntryId::new(time.unix_ms(now_ms, Direction::Past), 0))
 }
 
 /// Parses a time that is not after `now_ms` to milliseconds since the Unix epoch.
 pub(super) fn past_ms(text: &str, now_ms: u64) -> Result<u64> {
     const ADVICE: &str = "Enter a duration such as 10m, or a time such as 14:05 or 2030-01-31 12:00, which is in UTC";
-    match time::parse_past(text, Zone::Utc, now_ms).map_err(|error| invalid(ADVICE, &error))? {
+    match time::parse_past(&with_joined_offset(text), Zone::Utc, now_ms).map_err(|error| invalid(ADVICE, &error))? {
         unix_ms if now_ms < unix_ms => {
             Err(Failure::invalid("This time is in the future. A time without an offset is in UTC."))
         }
@@ -39,10 +45,22 @@ pub(super) fn past_ms(text: &str, now_ms: u64) -> Result<u64> {
     }
 }
 
+/// In the mode Local, the pages show a space before the offset of a time, which ISO 8601 does not permit.
+fn with_joined_offset(text: &str) -> String {
+    match text.trim().rsplit_once(char::is_whitespace) {
+        Some((time, offset)) if time.contains(':') && offset.starts_with(['+', '-']) => {
+            [time.trim_end(), offset].concat()
+        }
+        _ => text.to_owned(),
+    }
+}
+
 /// Ends the sentence `advice`, with the reason if that says more.
 fn invalid(advice: &str, error: &Error) -> Failure {
     Failure::invalid(match error {
         Error::Syntax | Error::Empty | Error::MissingUnit => format!("{advice}."),
+        // The reason is in the words of the parser.
+        Error::Date(_) => format!("This is not a valid date or time. {advice}."),
         _ => format!("{advice} ({error})."),
     })
 }
@@ -65,6 +83,8 @@ mod tests {
             ("2020-02-29", day, 0),
             ("2020-02-29 00:00:01 UTC", day + 1_000, 0),
             ("2020-02-29T01:00+01:00", day, 0),
+            ("2020-02-29 05:30:01 +05:30", day + 1_000, 0),
+            (" 2020-02-28 16:00:00 -08:00 ", day, 0),
             ("2020-02-29T00:00:00.250Z", day + 250, 0),
         ] {
             assert_eq!(first_id(text, day).ok(), Some(EntryId::new(ms, seq)), "{text}");
@@ -78,8 +98,8 @@ mod tests {
     fn a_duration_survives_its_form() {
         assert_eq!([1_500, 90_000, 120_000, 86_400_000].map(exact_duration), ["1500ms", "90s", "2m", "1d"]);
         for ms in [1, 1_500, 90_000, 30 * 86_400_000 - 1] {
-            assert_eq!(duration_ms(&exact_duration(ms), "It").ok(), Some(ms));
+            assert_eq!(duration_ms(&exact_duration(ms)).ok(), Some(ms));
         }
-        assert!(duration_ms("30", "It").is_err());
+        assert!(duration_ms("30").is_err() && duration_ms("1.5ms").is_err());
     }
 }

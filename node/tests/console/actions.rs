@@ -78,7 +78,7 @@ fn an_invalid_form_is_shown_again_and_changes_nothing() {
             ("policy", "deliveries=3", 400, &["needs a dead-letter stream"]),
             ("move", "to=place&place=", 400, &["Enter an id"]),
             ("move", "to=place&place=10", 400, &["needs a unit"]),
-            ("move", "to=end&place=10m", 400, &["leave that field empty"]),
+            ("move", "to=end&place=10m", 400, &["leave this field empty"]),
             ("redrive", "", 400, &["no dead-letter stream"]),
             ("acknowledge", "", 400, &["lacks the parameter"]),
             ("discard&selected=1", "", 400, &["Nothing is selected"]),
@@ -89,6 +89,8 @@ fn an_invalid_form_is_shown_again_and_changes_nothing() {
             ("policy", "failures=5", 400, &["needs both"]),
             ("policy", "rate-field=tenant", 400, &["needs both"]),
             ("policy", "filter-field=a&filter-test=prefix&filter-values=x%0D%0Ay", 400, &["needs one", "x\ny"]),
+            ("trim", "length=0&delete=some", 400, &["Choose one of the options"]),
+            ("append", &"name=a&value=b&".repeat(1_001), 400, &["too many rows"]),
             ("delete", "", 404, &["no such action"]),
         ] {
             browser.post(&format!("/action?do={action}&stream=s&group=g"), form).await.check(status, parts);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_objects::{Error, Listed, MemoryStore, ObjectStore};
+use millstream_streams::State;
 use tokio::sync::RwLock;
 
 use super::{Browser, Page, with_console};
@@ -88,7 +89,11 @@ fn only_the_confirmation_of_a_preview_changes_a_key_and_it_runs_once() {
         let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
         browser.wait_for("/archive", "Any point").await;
         prepare(redis, &["SELECT 2", "XADD <s> 1 a b", "XADD <s> 2 a b", "DEL <s>", "XADD <s> 3 a b"]).await;
-        browser.post("/archive", "since=soon&key=kept").await.check(400, &["Enter a duration", "value=\"kept\""]);
+        let refused = browser.post("/archive", "since=soon&key=kept").await;
+        assert_eq!(refused.check(400, &["Enter a duration", "value=\"kept\""]).marked(), "since");
+        let refused = browser.post("/archive", "since=2020-02-29+05:30:00+%2B05:30&key=kept+").await;
+        assert_eq!(refused.check(400, &["The key ends with a space."]).marked(), "key");
+        assert_eq!(browser.get("/archive/audit?before=soon").await.marked(), "before");
         browser.post("/archive", "since=2999-01-01").await.check(400, &["in the future"]);
         browser.post("/archive/preview?index=1", "").await.check(400, &["The address must have"]);
 
@@ -105,6 +110,39 @@ fn only_the_confirmation_of_a_preview_changes_a_key_and_it_runs_once() {
         assert_eq!(redis.ask("XLEN <s>").await, ":3");
         assert_eq!(browser.get("/archive").await.body.matches("/archive/task").count(), 3);
         browser.get(&undo.replace("/undo", "/task")).await.check(200, &["You have confirmed"]);
+    });
+}
+
+#[test]
+fn a_preview_can_be_confirmed_for_15_minutes() {
+    const MINUTE_MS: i64 = 60_000;
+    let mut cluster = start(&Arc::default());
+    let (preview, undo) = run(async {
+        let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
+        prepare(redis, &["XADD orders 1 a b", "DEL orders"]).await;
+        let preview = browser.wait_for("/archive/audit", "/archive/preview").await.form("/archive/preview");
+        let undo = browser.run_task(&preview, "").await.form("/archive/undo");
+        (preview, undo)
+    });
+    let skip_to = |cluster: &mut Cluster, minutes| {
+        cluster.set_wall_clock(1, minutes * MINUTE_MS);
+        let offset_ms = || cluster.server(1).replica().with_state(State::time_offset).0;
+        cluster.eventually("the step", || ((minutes - 1) * MINUTE_MS < offset_ms()).then_some(()));
+    };
+    skip_to(&mut cluster, 10);
+    run(async {
+        Browser::new(&cluster, 1).get(&undo.replace("/undo", "/task")).await.check(200, &["Undo for 1 key"]);
+    });
+    skip_to(&mut cluster, 16);
+    run(async {
+        let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
+        let refused = browser.run_task(&undo, "").await;
+        assert!(!refused.check(200, &["too old to confirm"]).body.contains("/archive/undo"));
+        assert_eq!(redis.ask("EXISTS orders").await, ":0");
+
+        let undo = browser.run_task(&preview, "").await.form("/archive/undo");
+        browser.run_task(&undo, "").await.check(200, &["has changed 1 key"]);
+        assert_eq!(redis.ask("XLEN orders").await, ":1");
     });
 }
 

@@ -2,7 +2,9 @@
 
 mod actions;
 mod archive;
+mod confirmations;
 mod dead_letters;
+mod inputs;
 mod lists;
 mod pages;
 mod protection;
@@ -10,10 +12,12 @@ mod settings;
 mod states;
 
 use millstream_node::config::Config;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::resp::support::with_resp;
 use crate::support::Cluster;
+
+const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
 
 fn with_console(config: &mut Config) {
     with_resp(config);
@@ -62,6 +66,20 @@ impl Page {
     }
 }
 
+/// Sends one request. Returns `None` if the connection ends without a response.
+async fn exchange(io: impl AsyncRead + AsyncWrite, request: &str, headers: &[&str], body: &str) -> Option<Page> {
+    let head =
+        [&format!("{request} HTTP/1.1"), "Connection: close", &format!("Content-Length: {}", body.len())].join("\r\n");
+    let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+    let request = format!("{head}\r\n{headers}\r\n{body}");
+    let ((mut reader, mut writer), mut response) = (tokio::io::split(io), String::new());
+    // The console does not read the rest of a request that it refuses.
+    let (_, read) = tokio::join!(writer.write_all(request.as_bytes()), reader.read_to_string(&mut response));
+    read.ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    Some(Page { status: head[9..12].parse().expect("a status"), head: head.to_owned(), body: body.to_owned() })
+}
+
 /// Sends what a browser sends from a page of the console.
 struct Browser<'a> {
     cluster: &'a Cluster,
@@ -76,16 +94,8 @@ impl<'a> Browser<'a> {
 
     async fn send(&self, request: &str, headers: &[&str], body: &str) -> Page {
         let io = self.cluster.network.connect(&format!("n{}:7424", self.node)).expect("the console listens");
-        let head = [&format!("{request} HTTP/1.1"), "Connection: close", &format!("Content-Length: {}", body.len())]
-            .join("\r\n");
-        let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
-        let request = format!("{head}\r\nCookie: {}\r\n{headers}\r\n{body}", self.cookie);
-        let ((mut reader, mut writer), mut response) = (tokio::io::split(io), String::new());
-        // The console does not read the rest of a request that it refuses.
-        let (_, read) = tokio::join!(writer.write_all(request.as_bytes()), reader.read_to_string(&mut response));
-        read.expect("received");
-        let (head, body) = response.split_once("\r\n\r\n").expect("a head");
-        Page { status: head[9..12].parse().expect("a status"), head: head.to_owned(), body: body.to_owned() }
+        let cookie = format!("Cookie: {}", self.cookie);
+        exchange(io, request, &[&[cookie.as_str()], headers].concat(), body).await.expect("a response")
     }
 
     async fn get(&self, link: &str) -> Page {
@@ -93,24 +103,23 @@ impl<'a> Browser<'a> {
     }
 
     async fn post(&self, link: &str, form: &str) -> Page {
-        let headers = [
-            "Host: localhost:7424",
-            "Origin: http://localhost:7424",
-            "Content-Type: application/x-www-form-urlencoded",
-        ];
+        let headers = ["Host: localhost:7424", "Origin: http://localhost:7424", FORM];
         self.send(&format!("POST {link}"), &headers, form).await
     }
 
     /// Executes an action whose form shows `impact`, and returns the page to which it leads.
     async fn act_after(&self, parameters: &str, form: &str, impact: &[&str]) -> Page {
         let link = format!("/action?{parameters}");
-        let mut shown = self.get(&link).await;
-        if shown.check(200, &["<form class=\"card form"]).body.contains(">Continue</button>") {
-            shown = self.post(&link, form).await;
+        let opened = self.get(&link).await;
+        opened.check(200, &["<form class=\"card form"]);
+        let mut sent = self.post(&link, &format!("{form}&last={}", opened.hidden("last"))).await;
+        if sent.status == 200 {
+            let reviewed = sent.check(200, impact).hidden("reviewed");
+            sent = self.post(&link, &format!("{form}&reviewed={reviewed}")).await;
+        } else {
+            assert!(!opened.check(200, impact).body.contains(">Continue</button>"), "no review in {sent:?}");
         }
-        shown.check(200, impact);
-        let form = format!("{form}&reviewed={}&last={}", shown.hidden("reviewed"), shown.hidden("last"));
-        self.get(self.post(&link, &form).await.check(303, &[]).header("location")).await
+        self.get(sent.check(303, &[]).header("location")).await
     }
 
     /// Executes an action, and returns the page to which it leads.

@@ -1,4 +1,4 @@
-//! The forms of a policy and of a retention show every setting, and lose none.
+//! The forms of settings show every setting, lose none, and overwrite no change of another user.
 
 use super::{Browser, with_console};
 use crate::diagnostics::prepare;
@@ -35,26 +35,85 @@ fn a_change_of_the_policy_keeps_all_other_options() {
 
         // The values that the form shows with escapes keep their bytes when another one of their condition changes.
         let filter = "filter-field=region&filter-test=prefix&filter-values=eu-\
-                      &filter-field=kind&filter-test=one-of&filter-values=%22%22%0D%0Arefund%0D%0A%5Cxff%5Cn";
+                      &filter-field=kind&filter-test=one-of&filter-values=%22%22%0D%0Arefund%0D%0A%22%5Cxff%5Cn%22";
         browser.act(POLICY, &format!("lease=11s&{filter}")).await;
         assert_eq!(redis.ask("XINFO POLICY s g").await, before.replace("\"order\"", "\"refund\""));
     });
 }
 
 #[test]
-fn a_form_does_not_overwrite_a_policy_that_was_changed_meanwhile() {
-    let cluster = Cluster::start(1, with_console);
+fn a_form_does_not_overwrite_settings_that_were_changed_meanwhile() {
+    let cluster = Cluster::start(3, with_console);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        let browser = Browser::new(&cluster, 1);
-        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XGROUP POLICY s g LEASE 11000"]).await;
-        let link = format!("/action?{POLICY}");
-        let opened = browser.get(&link).await;
-        prepare(redis, &["XGROUP POLICY s g UPDATE RATE 777 1000"]).await;
-        let before = redis.ask("XINFO POLICY s g").await;
-        let form = format!("seen={}&lease=12s&rate=&rate-period=", opened.hidden("seen"));
-        browser.post(&link, &form).await.check(409, &["nothing was saved", "value=\"777\""]);
-        assert_eq!(redis.ask("XINFO POLICY s g").await, before);
+        let (first, second) = (Browser::new(&cluster, 2), Browser::new(&cluster, 3));
+        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XKEYFIELD c k MKSTREAM"]).await;
+        // The action; what the form has when it is opened, what somebody else saves, and what its user then sends; what it shows then.
+        for (action, opened, other, sent, shown) in [
+            (
+                "do=retention&stream=s",
+                "length=50",
+                "length=100000&references=keep",
+                "length=50&references=default&age=7d",
+                &["The maximum length is now 100000.", "value=\"100000\"", "value=\"7d\"", "value=\"keep\" checked"][..],
+            ),
+            (
+                POLICY,
+                "lease=11s&jitter=5",
+                "rate=777&rate-period=1s&jitter=&filter-field=a&filter-test=exists&filter-values=",
+                "lease=12s&rate=&rate-period=&jitter=5&filter-field=&filter-test=one-of&filter-values=",
+                &[
+                    "The jitter was removed.",
+                    "The filter was changed.",
+                    "value=\"777\"",
+                    "value=\"12s\"",
+                    "value=\"a\"",
+                ],
+            ),
+            ("do=key-field&stream=s", "field=a", "field=b", "field=c", &["The key field is now b.", "value=\"c\""]),
+            (
+                "do=compaction&stream=c",
+                "keep=1",
+                "field=gone&value=yes",
+                "keep=1&field=&value=&lifetime=",
+                &["The field of a tombstone is now gone.", "value=\"yes\""],
+            ),
+        ] {
+            let link = format!("/action?{action}");
+            second.act(action, opened).await;
+            let seen = second.get(&link).await.hidden("seen").to_owned();
+            first.act(action, other).await;
+            let stored = first.get(&link).await.hidden("seen").to_owned();
+            let refused = second.post(&link, &format!("seen={seen}&{sent}")).await;
+            refused.check(409, &["nothing was saved"]).check(409, shown);
+            assert_eq!(second.get(&link).await.hidden("seen"), stored, "{action}");
+            assert_eq!(refused.hidden("seen"), stored, "the form can be sent again");
+        }
+    });
+}
+
+#[test]
+fn settings_that_are_no_plain_text_survive_their_forms() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
+        for line in [
+            &b"XKEYFIELD|s|k\xff |MKSTREAM"[..],
+            b"XCOMPACT|s|KEEP|1|TOMBSTONE|\"gone\"\n||LIFETIME|5000",
+            b"XGROUP|CREATE|s|g|0",
+            b"XGROUP|POLICY|s|g|BACKOFF|0|0|ORDERBY| a\\n|DEADLETTER|dead\xff ",
+        ] {
+            redis.send(&request(&line.split(|byte| *byte == b'|').collect::<Vec<_>>())).await;
+            let reply = redis.reply().await;
+            assert!(!reply.starts_with('-'), "{}: {reply}", line.escape_ascii());
+        }
+        let state = ["XINFO KEYFIELD s", "XINFO POLICY s g"];
+        let before = redis.ask_all(&state).await;
+        // An input that the request leaves out is parsed from the text that the form shows.
+        for action in ["do=key-field&stream=s", "do=compaction&stream=s", POLICY] {
+            browser.act(action, "").await.check(200, &["was changed"]);
+        }
+        assert_eq!(redis.ask_all(&state).await, before);
     });
 }
 
@@ -128,7 +187,13 @@ fn compaction_is_reviewed_set_and_shown() {
         let shown =
             ["Compaction keeps 1 entry of each key.", "gone=&#60;yes&#62; deletes its key after 2h", "the group slow."];
         browser.get("/stream?stream=s").await.check(200, &shown);
-        browser.act_after(action, "keep=", &["The stream keeps all entries from now on."]).await;
+        browser.post("/action?do=key-field&stream=s", "field=").await.check(200, &["also turns compaction off"]);
+        let retention = browser.post("/action?do=retention&stream=s", "length=5").await;
+        let confirmed = format!("length=5&reviewed={}", retention.hidden("reviewed"));
+        let refused = browser.post("/action?do=retention&stream=s", &confirmed).await;
+        assert!(refused.alert().starts_with("The stream is compacted, and would lose"), "{refused:?}");
+        let off = "keep=&field=&value=&lifetime=";
+        browser.act_after(action, off, &["The stream keeps all entries from now on."]).await;
         assert!(!redis.ask("XINFO KEYFIELD s").await.contains("keep"));
     });
 }

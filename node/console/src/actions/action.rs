@@ -59,4 +59,12 @@ impl Action {
             _ => return Err(Failure::not_found("The console has no such action.")),
         })
     }
+
+    /// Whether only the state of this node keeps the action from undoing what somebody else has done.
+    pub(super) fn needs_current_state(self) -> bool {
+        matches!(
+            self,
+            Self::Retention | Self::KeyField | Self::Compaction | Self::Policy | Self::Repeat | Self::CancelJob
+        )
+    }
 }

@@ -3,20 +3,20 @@
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
     Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries,
-    DeleteSchedule, EntryId, EraseKey, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, PauseSchedule,
-    Redrive, References, RunScheduled, SetCompaction, SetGroupPosition, SetKeyField, SetPolicy, StreamName,
-    TriggerSchedule, Trim, TrimPolicy, TrimThreshold, age_ms,
+    DeleteSchedule, EntryId, EraseKey, Fields, GroupPosition, KeyHash, Nack, NackMode, NewId, PauseGroup,
+    PauseSchedule, Redrive, References, RunScheduled, SetCompaction, SetGroupPosition, SetKeyField, SetPolicy,
+    StreamName, TriggerSchedule, Trim, TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
+use super::form::{self, PAIR_NAME, PAIR_VALUE};
+use super::forms::{BEFORE, KEPT, KEY, KEY_FIELD, PLACE, STREAM};
 use super::letters::{Part, Selection};
-use super::{compaction, pending, policy, retention, schedules};
+use super::{compaction, job, pending, policy, retention, schedules};
 use crate::failure::{Failure, Result, if_permitted, sentence};
-use crate::filters::key_of;
-use crate::pages::heads::policy_info;
 use crate::parameters::Parameters;
+use crate::text;
 use crate::visit::Visit;
-use crate::{position, text};
 
 /// What an action executes. It has no command if nothing is left to do.
 #[derive(Default)]
@@ -28,32 +28,36 @@ pub(super) struct Plan {
 
 /// `values` are those of the form's controls.
 pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> Result<Plan> {
-    let Visit { parameters, form, frame, .. } = visit;
+    let Visit { admin, parameters, form, frame, .. } = visit;
     let command = match action {
-        Action::Append => append(visit)?.into(),
+        Action::Append => append(visit, values)?.into(),
         Action::Trim => Trim { stream: parameters.stream()?, policy: trim_policy(values, frame.now_ms)? }.into(),
-        Action::Retention => ConfigureStream {
-            stream: parameters.stream()?,
-            create_stream: false,
-            idempotency_duration_s: None,
-            idempotency_keys_max: None,
-            retention: Some(retention::parse(values, frame.now_ms)?),
+        Action::Retention => {
+            let stream = parameters.stream()?;
+            let retention = retention::parse(values, admin.capacity_of(&stream).unwrap_or_default(), frame.now_ms)?;
+            ConfigureStream {
+                stream,
+                create_stream: false,
+                idempotency_duration_s: None,
+                idempotency_keys_max: None,
+                retention: Some(retention),
+            }
+            .into()
         }
-        .into(),
         Action::KeyField => {
-            SetKeyField { stream: parameters.stream()?, field: values.text("field").into(), create_stream: false }
-                .into()
+            let field = KEY_FIELD.bytes(values)?.unwrap_or_default();
+            SetKeyField { stream: parameters.stream()?, field: field.as_slice().into(), create_stream: false }.into()
         }
         Action::Compaction => {
             SetCompaction { stream: parameters.stream()?, compaction: compaction::parse(values)? }.into()
         }
         Action::Erase => {
-            let key = key_of(values).ok_or_else(|| Failure::invalid("Enter the key to erase."))?;
-            EraseKey { stream: parameters.stream()?, key, last_id: EntryId::MAX }.into()
+            let key = KEY.bytes(values)?.ok_or_else(|| KEY.invalid("enter the key to erase"))?;
+            EraseKey { stream: parameters.stream()?, key: KeyHash::of(&key), last_id: EntryId::MAX }.into()
         }
         Action::Run => RunScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
         Action::Cancel => CancelScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
-        Action::Repeat => schedules::parse(parameters.stream()?, values, fields(visit)?)?.into(),
+        Action::Repeat => schedules::parse(parameters.stream()?, values, || fields(visit, values))?.into(),
         Action::PauseSchedule | Action::ResumeSchedule => {
             let paused = action == Action::PauseSchedule;
             PauseSchedule { stream: parameters.stream()?, name: parameters.schedule("schedule")?, paused }.into()
@@ -65,6 +69,7 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
             DeleteSchedule { stream: parameters.stream()?, name: parameters.schedule("schedule")? }.into()
         }
         Action::CancelJob => {
+            job::check_unfinished(visit).await?;
             DeleteEntries { stream: parameters.stream()?, ids: vec![parameters.id()?], references: References::Delete }
                 .into()
         }
@@ -101,18 +106,18 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
         }
         Action::Policy => {
             let (stream, group) = parameters.stream_and_group()?;
-            let policy = policy::parse(values, policy_info(visit, &stream, &group).await?.policy)?;
+            let policy = policy::parse(values)?;
             SetPolicy { stream, group, policy: policy.map(Box::new), update: None }.into()
         }
         Action::Move => {
             let (stream, group) = parameters.stream_and_group()?;
-            let position = match (values.text("to"), values.get("place")) {
+            let position = match (values.text("to"), PLACE.trimmed(values)) {
                 ("start" | "end", Some(_)) => {
-                    return Err(Failure::invalid("Choose \"A time or an id\", or leave that field empty."));
+                    return Err(PLACE.invalid("choose \"A time or an id\", or leave this field empty"));
                 }
                 ("start", None) => GroupPosition::After(EntryId::MIN),
                 ("end", None) => GroupPosition::End,
-                _ => GroupPosition::After(place(visit, &stream)?.prev().unwrap_or(EntryId::MIN)),
+                _ => GroupPosition::After(place(visit, values, &stream)?.prev().unwrap_or(EntryId::MIN)),
             };
             SetGroupPosition { stream, group, position, entries_read: None }.into()
         }
@@ -142,28 +147,34 @@ fn redrive(parameters: &Parameters, source: &StreamName, part: Part) -> Result<C
 }
 
 /// The fields of an entry in the form.
-fn fields(Visit { form, admin, .. }: &Visit) -> Result<Fields> {
-    let pairs = form.all("name").zip(form.all("value")).filter(|pair| *pair != ("", ""));
-    // Browsers send every line end of a text area as CRLF.
-    let pairs: Vec<_> = pairs.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect();
-    if pairs.is_empty() || pairs.iter().any(|(name, _)| name.is_empty()) {
-        return Err(Failure::invalid("An entry needs at least one field, and each field needs a name."));
+fn fields(visit: &Visit, form: &Parameters) -> Result<Fields> {
+    const UNNAMED: &str = "an entry needs at least one field, and each field needs a name";
+    let bytes_max = visit.admin.service.limits.entry_bytes_max;
+    let (mut pairs, mut bytes) = (Vec::new(), 0);
+    for (row, (name, value)) in form::pairs(form).enumerate().filter(|(_, pair)| *pair != ("", "")) {
+        if name.is_empty() {
+            return Err(PAIR_NAME.in_row(row).invalid(UNNAMED));
+        }
+        let name = PAIR_NAME.in_row(row).bytes_of(name)?;
+        bytes += name.len() + value.len();
+        if bytes_max < bytes {
+            let problem = format!("an entry can have at most {}", text::size(bytes_max as u64));
+            return Err(PAIR_VALUE.in_row(row).invalid(&problem));
+        }
+        pairs.push((name, value));
     }
-    let fields = Fields::from_pairs(pairs.iter().map(|(name, value)| (name, value)));
-    let fields = fields.map_err(|error| Failure::invalid(sentence(error)))?;
-    let bytes_max = admin.service.limits.entry_bytes_max;
-    if bytes_max < fields.byte_len() {
-        return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
+    if pairs.is_empty() {
+        return Err(PAIR_NAME.invalid(UNNAMED));
     }
-    Ok(fields)
+    Fields::from_pairs(pairs).map_err(|error| Failure::invalid(sentence(error)))
 }
 
-fn append(visit: &Visit) -> Result<Append> {
-    let stream = visit.parameters.optional_key("stream")?.or(visit.form.optional_key("stream")?);
+fn append(visit: &Visit, form: &Parameters) -> Result<Append> {
+    let stream = visit.parameters.optional_key("stream")?.or(STREAM.text_form(form, StreamName::new)?);
     Ok(Append {
-        stream: stream.ok_or_else(|| Failure::invalid("Enter the name of a stream."))?,
+        stream: stream.ok_or_else(|| STREAM.invalid("enter the name of a stream"))?,
         id: NewId::Auto,
-        fields: fields(visit)?,
+        fields: fields(visit, form)?,
         no_create: false,
         trim: None,
         idempotency: None,
@@ -173,24 +184,23 @@ fn append(visit: &Visit) -> Result<Append> {
 }
 
 /// Returns the first id that a group reads after a move.
-fn place(Visit { admin, caller, form, frame, .. }: &Visit, stream: &StreamName) -> Result<EntryId> {
-    let id = position::first_id(form.text("place"), frame.now_ms)?;
+fn place(Visit { admin, caller, frame, .. }: &Visit, form: &Parameters, stream: &StreamName) -> Result<EntryId> {
+    let id = PLACE.place(form, frame.now_ms)?.ok_or_else(|| PLACE.invalid("enter an id or a time"))?;
     let first = if_permitted(admin.stream_for(caller, stream))?.and_then(|(info, _)| info.first);
     // `10` and `2030-01` are valid ids. They would move a group to the start, which is not what their author means.
     let is_time = |id: EntryId| age_ms(id, u64::MAX).is_some();
     if first.is_some_and(is_time) && !is_time(id) {
-        return Err(Failure::invalid(
-            "This is neither a recent time nor an id of this stream. A duration needs a unit, as in 10m.",
-        ));
+        let problem = "this is neither a recent time nor an id of this stream. A duration needs a unit, as in 10m";
+        return Err(PLACE.invalid(problem));
     }
     Ok(id)
 }
 
 fn trim_policy(form: &Parameters, now_ms: u64) -> Result<TrimPolicy> {
-    let threshold = match (form.number("length", "The length")?, form.get("before")) {
+    let threshold = match (KEPT.number(form)?, BEFORE.place(form, now_ms)?) {
         (Some(length), None) => TrimThreshold::MaxLength(length),
-        (None, Some(before)) => TrimThreshold::MinId(position::first_id(before, now_ms)?),
-        _ => return Err(Failure::invalid("Enter either the entries to keep, or a time before which to delete.")),
+        (None, Some(before)) => TrimThreshold::MinId(before),
+        _ => return Err(KEPT.invalid("enter either the entries to keep, or a time before which to delete")),
     };
     let references = if form.text("delete") == "all" { References::Keep } else { References::Acked };
     Ok(TrimPolicy { threshold, approximate: false, limit: None, references, node_size: None })

@@ -3,15 +3,25 @@
 use millstream_streams::StreamName;
 
 use super::action::Action;
-use super::form::{Control, Form, PAIRS_MIN, choice, input};
+use super::conflict::watched;
+use super::form::{Control, Form, PAIRS_MIN, choice, empty_input, text_input};
 use super::{compaction, policy, retention, schedules};
 use crate::failure::{Failure, Result};
+use crate::input::{Input, Kind};
 use crate::pages::heads::policy_info;
 use crate::parameters::Parameters;
 use crate::visit::Visit;
 use crate::{links, text};
 
-const PLACE: &str = "An id, a duration such as 10m, or a date such as 2030-01-31 12:00 in UTC";
+pub(super) const STREAM: Input = Input::new("stream", "Stream", Kind::Stream);
+pub(super) const KEPT: Input =
+    Input::new("length", "Entries to keep", Kind::Count).called("the number of entries to keep");
+pub(super) const BEFORE: Input = Input::new("before", "Delete entries before", Kind::Text);
+pub(super) const KEY_FIELD: Input = Input::new("field", "Key field", Kind::Field).sets("key_field");
+pub(super) const KEY: Input = Input::new("key", "Key", Kind::Text);
+pub(super) const PLACE: Input = Input::new("place", "Time or id", Kind::Text);
+
+const PLACE_HINT: &str = "An id, a duration such as 10m, or a date such as 2030-01-31 12:00 in UTC";
 
 pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
     let parameters = &visit.parameters;
@@ -32,7 +42,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
                 title: "Change the retention",
                 effect: "The cluster deletes the oldest entries for good, now and from now on, until all limits hold. \
                          A limit that is empty does not apply.",
-                controls: retention::controls(&info.config.retention),
+                controls: watched(retention::controls(&info.config.retention)),
                 needs_review: true,
                 button: "Save the retention",
                 is_destructive: true,
@@ -43,12 +53,11 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             let stream = parameters.stream()?;
             visit.admin.stream_for(&visit.caller, &stream)?;
             let field = visit.admin.key_field_of(&stream).and_then(|info| info.field);
-            let field = field.map(|field| String::from_utf8_lossy(&field).into_owned());
             Form {
                 title: "Change the key field",
                 effect: "The stream indexes all its entries by this field. Until that is done, it refuses lookups by key and \
                          conditional appends. Without a field, it refuses them for good.",
-                controls: vec![input("field", "Key field", "The name of a field, such as order", field)],
+                controls: watched(vec![text_input(KEY_FIELD, "The name of a field, such as order", field.as_deref())]),
                 button: "Save the key field",
                 ..of_stream(parameters, "/stream")?
             }
@@ -61,7 +70,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
                 title: "Change the compaction",
                 effect: "The cluster deletes all but the last entries of each key for good, now and from now on, once all groups have \
                          finished them. A tombstone is an entry that marks its key as deleted.",
-                controls: compaction::controls(info.as_ref().map(|info| &info.settings)),
+                controls: watched(compaction::controls(info.as_ref().map(|info| &info.settings))),
                 needs_review: true,
                 button: "Save the compaction",
                 is_destructive: true,
@@ -70,9 +79,9 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
         }
         Action::Erase => Form {
             title: "Erase a key?",
-            effect: "This deletes all entries of the key from the stream, but no dead letters or other copies. Their text stays in the files of the nodes \
-                     until an administrator runs \"millstream deletions finalize\".",
-            controls: vec![input("key", "Key", "The value of the key field", parameters.get("key").map(str::to_owned))],
+            effect: "This deletes all entries of the key, with its dead letters, scheduled entries and recurring schedules. Their \
+                     text stays in the files of the nodes until an administrator runs \"millstream deletions finalize\".",
+            controls: vec![text_input(KEY, "The value of the key field", parameters.get("key").map(str::as_bytes))],
             needs_review: true,
             button: "Erase the key",
             is_destructive: true,
@@ -123,17 +132,14 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             is_destructive: true,
             ..of_schedule(parameters)?
         },
-        Action::CancelJob => {
-            let (mut form, id) = (of_stream(parameters, "/stream")?, parameters.id()?);
-            form.subjects.push(("Entry", id.to_string()));
-            Form {
-                title: "Cancel this job?",
-                effect: "The entry is deleted for all groups. A running handler is told to stop, and its result is not stored.",
-                button: "Delete the entry",
-                is_destructive: true,
-                ..form
-            }
-        }
+        Action::CancelJob => Form {
+            title: "Cancel this job?",
+            effect: "The entry is deleted for all groups, also for those that have finished it, and so are its dead letters. A running \
+                     handler is told to stop, and its result is not stored.",
+            button: "Delete the entry",
+            is_destructive: true,
+            ..of_stream(parameters, "/stream")?
+        },
         Action::Acknowledge => Form {
             title: "Acknowledge this entry?",
             effect: "The group counts the entry as processed and does not deliver it again, even if no consumer has finished it.",
@@ -190,9 +196,10 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             let (stream, group) = parameters.stream_and_group()?;
             Form {
                 title: "Change the policy",
-                effect: "This replaces the whole policy. A setting that is empty does not apply. If you remove the policy, \
-                         readers first get the waiting entries and the retries, regardless of keys, limits and backoffs.",
-                controls: policy::controls(policy_info(visit, &stream, &group).await?.policy),
+                effect: "This replaces the whole policy. A setting that is empty does not apply, except for the backoff. If you \
+                         remove the policy, readers first get the waiting entries and the retries, regardless of keys, limits and \
+                         backoffs.",
+                controls: watched(policy::controls(policy_info(visit, &stream, &group).await?.policy)),
                 button: "Save the policy",
                 is_wide: true,
                 ..of_group(parameters, "/group/policy")?
@@ -206,7 +213,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
                 effect: "The group continues with the entry at this place. Moving back delivers entries again, and moving ahead \
                          skips entries. Pending entries stay pending, but those with an ordering key after the new place \
                          are delivered again in their order.",
-                controls: vec![choice("to", "Move to", places), input("place", "Time or id", PLACE, None)],
+                controls: vec![choice("to", "Move to", places), empty_input(PLACE, PLACE_HINT)],
                 needs_review: true,
                 button: "Move the group",
                 is_destructive: true,
@@ -231,9 +238,7 @@ fn of_group(parameters: &Parameters, path: &str) -> Result<Form> {
 fn of_entry(parameters: &Parameters) -> Result<Form> {
     let (stream, group) = parameters.stream_and_group()?;
     let id = parameters.id()?;
-    let mut form = of_group(parameters, "/group")?;
-    form.subjects.push(("Entry", id.to_string()));
-    Ok(Form { back: links::explained(&stream, &group, &id), ..form })
+    Ok(Form { back: links::explained(&stream, &group, &id), ..of_group(parameters, "/group")? })
 }
 
 fn of_scheduled(parameters: &Parameters) -> Result<Form> {
@@ -269,7 +274,7 @@ fn nothing_selected() -> Failure {
 
 /// Without a stream in the address, the form asks for one.
 fn append(stream: Option<StreamName>) -> Form {
-    let name = stream.is_none().then(|| input("stream", "Stream", "A missing stream is created", None));
+    let name = stream.is_none().then(|| empty_input(STREAM, "A missing stream is created"));
     Form {
         title: "Append an entry",
         subjects: stream.iter().map(|stream| ("Stream", text::name(stream))).collect(),
@@ -287,8 +292,8 @@ fn trim_controls() -> Vec<Control> {
         ("all", "Also unprocessed entries: unread ones are lost, and pending ones stay pending"),
     ];
     vec![
-        input("length", "Entries to keep", "The number of newest entries that stay", None),
-        input("before", "Delete entries before", PLACE, None),
+        empty_input(KEPT, "The number of newest entries that stay"),
+        empty_input(BEFORE, PLACE_HINT),
         choice("delete", "Delete", references),
     ]
 }

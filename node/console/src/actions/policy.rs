@@ -2,21 +2,45 @@
 //!
 //! Both directions name every field of the policy, so a new option does not compile until the form keeps it.
 
-use http::StatusCode;
-use millstream_streams::limits::FILTER_VALUES_MAX;
-use millstream_streams::{Backoff, Blob, CircuitBreaker, FieldCondition, FieldTest, Policy, RateLimit};
+use millstream_streams::{Backoff, CircuitBreaker, Policy, RateLimit, StreamName};
 
-use super::form::{Condition, Control, checksum, choice, input};
-use crate::failure::{Failure, Result};
+use super::filter;
+use super::form::{Control, choice, number_input, text_input};
+use crate::failure::Result;
+use crate::input::Input;
+use crate::input::Kind::{Count, Duration, Field, Percent, Stream};
 use crate::parameters::Parameters;
-use crate::position::{self, exact_duration};
-use crate::{links, text};
 
-/// The rows for new conditions of the filter.
-const EMPTY_CONDITIONS: usize = 2;
+const LEASE: Input = Input::new("lease", "Lease", Duration).sets("policy.lease_ms");
+const JITTER: Input = Input::new("jitter", "Jitter", Percent).sets("policy.jitter_percent");
+const FIRST_BACKOFF: Input = Input::new("backoff-min", "First backoff", Duration).sets("policy.backoff.min_ms");
+const LONGEST_BACKOFF: Input = Input::new("backoff-max", "Longest backoff", Duration).sets("policy.backoff.max_ms");
+const DELIVERIES: Input = Input::new("deliveries", "Maximum deliveries", Count)
+    .called("the maximum of deliveries")
+    .sets("policy.max_deliveries");
+const DEAD_LETTERS: Input = Input::new("dead-letters", "Dead-letter stream", Stream).sets("policy.dead_letter_stream");
+const LONGEST_WAIT: Input = Input::new("max-wait", "Longest wait", Duration).sets("policy.max_wait_ms");
+const DEADLINE: Input = Input::new("deadline", "Deadline field", Field).sets("policy.deadline_field");
+const FAILURES: Input = Input::new("failures", "Failures in a row", Count)
+    .called("the number of failures in a row")
+    .sets("policy.circuit_breaker.failures");
+const PAUSE: Input = Input::new("pause", "Pause", Duration).sets("policy.circuit_breaker.pause_ms");
+const IN_FLIGHT: Input = Input::new("in-flight", "Maximum in flight", Count).sets("policy.max_in_flight");
+const PER_CONSUMER: Input =
+    Input::new("in-flight-each", "Maximum for each consumer", Count).sets("policy.max_in_flight_per_consumer");
+const RATE: Input = Input::new("rate", "Rate limit", Count).sets("policy.rate_limit.entries");
+const PERIOD: Input = Input::new("rate-period", "Period", Duration).sets("policy.rate_limit.period_ms");
+const RATE_FIELD: Input = Input::new("rate-field", "Rate field", Field).sets("policy.rate_limit.field");
+const BURST: Input = Input::new("rate-burst", "Burst", Count).sets("policy.rate_limit.burst");
+const ORDERING_KEY: Input = Input::new("ordering-key", "Ordering key", Field).sets("policy.ordering_key");
+const PRIORITY: Input = Input::new("priority", "Priority field", Field).sets("policy.priority_field");
+const FAIRNESS: Input = Input::new("fairness", "Fairness field", Field).sets("policy.fairness_field");
+const PER_TENANT: Input =
+    Input::new("in-flight-tenant", "Maximum for each tenant", Count).sets("policy.max_in_flight_per_tenant");
+const LOOKAHEAD: Input = Input::new("lookahead", "Lookahead", Count).sets("policy.lookahead");
 
 pub(super) fn controls(policy: Option<Policy>) -> Vec<Control> {
-    let mut controls = vec![Control::Hidden { name: "seen", value: checksum(&policy) }];
+    let mut controls = Vec::new();
     if policy.is_some() {
         controls.push(choice("mode", "Policy", &[("set", "Use the settings below"), ("remove", "Remove the policy")]));
     }
@@ -39,200 +63,107 @@ pub(super) fn controls(policy: Option<Policy>) -> Vec<Control> {
         max_wait_ms,
         deadline_field,
     } = policy.unwrap_or_default();
-    let number = |number: Option<u64>| number.map(|number| number.to_string());
-    let time = |ms: Option<u64>| ms.map(exact_duration);
-    let field = |field: Option<Vec<u8>>| field.as_deref().map(text::value);
-    let letters = dead_letter_stream.map(|name| links::form_value(name.db(), name.as_str(), name.as_bytes()));
-    let breaker = circuit_breaker.as_ref();
-    let rate = rate_limit.as_ref();
-    let mut conditions: Vec<_> = filter.iter().flatten().map(condition_row).collect();
-    conditions.resize(conditions.len() + EMPTY_CONDITIONS, Condition::default());
+    let letters = dead_letter_stream.as_ref().map(|name| name.as_str().as_bytes());
+    let (min_ms, max_ms) = backoff.map(|Backoff { min_ms, max_ms }| (min_ms, max_ms)).unzip();
+    let (failures, pause_ms) =
+        circuit_breaker.map(|CircuitBreaker { failures, pause_ms }| (failures, pause_ms)).unzip();
+    let (rate, period_ms, rate_field, burst) = match rate_limit {
+        Some(RateLimit { entries, period_ms, field, burst }) => (Some(entries), Some(period_ms), field, burst),
+        None => (None, None, None, None),
+    };
     controls.extend([
         Control::Heading("Retries"),
-        input("lease", "Lease", "The time to acknowledge a delivery, such as 30s", time(lease_ms)),
-        input("jitter", "Jitter", "Shortens a backoff by up to this many percent", number(jitter_percent)),
-        input(
-            "backoff-min",
-            "First backoff",
-            "The pause after a failure, such as 1s",
-            time(backoff.map(|it| it.min_ms)),
-        ),
-        input("backoff-max", "Longest backoff", "The pause doubles up to this time", time(backoff.map(|it| it.max_ms))),
-        input("deliveries", "Maximum deliveries", "Needs a dead-letter stream", number(max_deliveries)),
-        input("dead-letters", "Dead-letter stream", "It is created when it is needed", letters),
+        number_input(LEASE, "The time to acknowledge a delivery, such as 30s", lease_ms),
+        number_input(JITTER, "Shortens a backoff by up to this many percent", jitter_percent),
+        number_input(FIRST_BACKOFF, "The pause after a failure. Empty: 1s; no pause: 0s", min_ms),
+        number_input(LONGEST_BACKOFF, "The pause doubles up to this time. Empty: 1m", max_ms),
+        number_input(DELIVERIES, "Needs a dead-letter stream", max_deliveries),
+        text_input(DEAD_LETTERS, "It is created when it is needed", letters),
         Control::Heading("Expiry"),
-        input(
-            "max-wait",
-            "Longest wait",
-            "An older entry becomes a dead letter instead of being delivered",
-            time(max_wait_ms),
-        ),
-        input(
-            "deadline",
-            "Deadline field",
-            "The same after the Unix time in this field, in milliseconds",
-            field(deadline_field),
-        ),
+        number_input(LONGEST_WAIT, "An older entry becomes a dead letter instead of being delivered", max_wait_ms),
+        text_input(DEADLINE, "The same after the Unix time in this field, in milliseconds", deadline_field.as_deref()),
         Control::Heading("Circuit breaker"),
-        input(
-            "failures",
-            "Failures in a row",
-            "The group pauses after this number of failures",
-            number(breaker.map(|it| it.failures)),
-        ),
-        input("pause", "Pause", "The time until it tries one entry, such as 30s", time(breaker.map(|it| it.pause_ms))),
+        number_input(FAILURES, "The group pauses after this number of failures", failures),
+        number_input(PAUSE, "The time until it tries one entry, such as 30s", pause_ms),
         Control::Heading("Limits"),
-        input("in-flight", "Maximum in flight", "For all consumers together", number(max_in_flight)),
-        input("in-flight-each", "Maximum for each consumer", "Entries in flight", number(max_in_flight_per_consumer)),
-        input("rate", "Rate limit", "Deliveries in each period", number(rate.map(|it| it.entries))),
-        input("rate-period", "Period", "Such as 1s or 1m", time(rate.map(|it| it.period_ms))),
-        input("rate-field", "Rate field", "Each value has its own limit", field(rate.and_then(|it| it.field.clone()))),
-        input("rate-burst", "Burst", "Deliveries at once after a quiet time", number(rate.and_then(|it| it.burst))),
+        number_input(IN_FLIGHT, "For all consumers together", max_in_flight),
+        number_input(PER_CONSUMER, "Entries in flight", max_in_flight_per_consumer),
+        number_input(RATE, "Deliveries in each period", rate),
+        number_input(PERIOD, "Such as 1s or 1m", period_ms),
+        text_input(RATE_FIELD, "Each value has its own limit", rate_field.as_deref()),
+        number_input(BURST, "Deliveries at once after a quiet time", burst),
         Control::Heading("Order"),
-        input("ordering-key", "Ordering key", "Entries with one value are delivered in order", field(ordering_key)),
-        input("priority", "Priority field", "Greater numbers are delivered first", field(priority_field)),
-        input("fairness", "Fairness field", "Its values take turns", field(fairness_field)),
-        input(
-            "in-flight-tenant",
-            "Maximum for each tenant",
+        text_input(ORDERING_KEY, "Entries with one value are delivered in order", ordering_key.as_deref()),
+        text_input(PRIORITY, "Greater numbers are delivered first", priority_field.as_deref()),
+        text_input(FAIRNESS, "Its values take turns", fairness_field.as_deref()),
+        number_input(
+            PER_TENANT,
             "Entries in flight for each value of the fairness or rate field",
-            number(max_in_flight_per_tenant),
+            max_in_flight_per_tenant,
         ),
-        input("lookahead", "Lookahead", "Entries that may wait for each key or value", number(lookahead)),
+        number_input(LOOKAHEAD, "Entries that may wait for each key or value", lookahead),
         Control::Heading("Filter"),
-        Control::Conditions(conditions),
+        filter::control(&filter.unwrap_or_default()),
     ]);
     controls
 }
 
-fn condition_row(condition: &FieldCondition) -> Condition {
-    let test = match condition.test {
-        FieldTest::OneOf(_) => "one-of",
-        FieldTest::Prefix(_) => "prefix",
-        FieldTest::Exists => "exists",
-    };
-    let values: Vec<_> = values_of(condition).into_iter().map(text::value).collect();
-    Condition { field: text::value(&condition.field), test: test.to_owned(), values: values.join("\n") }
-}
-
-fn values_of(condition: &FieldCondition) -> Vec<&[u8]> {
-    match &condition.test {
-        FieldTest::OneOf(values) => values.iter().map(|value| &value[..]).collect(),
-        FieldTest::Prefix(prefix) => vec![&prefix[..]],
-        FieldTest::Exists => Vec::new(),
-    }
-}
-
-/// Returns `None` if the user removes the policy.
-pub(super) fn parse(form: &Parameters, old: Option<Policy>) -> Result<Option<Policy>> {
-    if form.text("seen") != checksum(&old) {
-        let message =
-            "The policy was changed since you opened this form, so nothing was saved. These are its current settings.";
-        return Err(Failure::new(StatusCode::CONFLICT, "Changed meanwhile", message));
-    }
+/// Returns `None` if the user removes the policy. It reads the inputs in the order of the form, so the first wrong one is marked.
+pub(super) fn parse(form: &Parameters) -> Result<Option<Policy>> {
     if form.text("mode") == "remove" {
         return Ok(None);
     }
-    let old = old.unwrap_or_default();
     Ok(Some(Policy {
-        lease_ms: duration(form, "lease", "The lease")?,
+        lease_ms: LEASE.number(form)?,
+        jitter_percent: JITTER.number(form)?,
         backoff: backoff(form)?,
-        jitter_percent: form.number("jitter", "The jitter")?,
-        max_deliveries: form.number("deliveries", "The maximum of deliveries")?,
-        dead_letter_stream: form.optional_key("dead-letters")?,
+        max_deliveries: DELIVERIES.number(form)?,
+        dead_letter_stream: DEAD_LETTERS.text_form(form, StreamName::new)?,
+        max_wait_ms: LONGEST_WAIT.number(form)?,
+        deadline_field: DEADLINE.bytes(form)?,
         circuit_breaker: circuit_breaker(form)?,
-        max_in_flight: form.number("in-flight", "The maximum in flight")?,
-        max_in_flight_per_consumer: form.number("in-flight-each", "The maximum for each consumer")?,
-        max_in_flight_per_tenant: form.number("in-flight-tenant", "The maximum for each tenant")?,
-        rate_limit: rate_limit(form, old.rate_limit.and_then(|limit| limit.field))?,
-        ordering_key: field(form, "ordering-key", old.ordering_key),
-        priority_field: field(form, "priority", old.priority_field),
-        fairness_field: field(form, "fairness", old.fairness_field),
-        lookahead: form.number("lookahead", "The lookahead")?,
-        max_wait_ms: duration(form, "max-wait", "The longest wait")?,
-        deadline_field: field(form, "deadline", old.deadline_field),
-        filter: filter(form, &old.filter.unwrap_or_default())?,
+        max_in_flight: IN_FLIGHT.number(form)?,
+        max_in_flight_per_consumer: PER_CONSUMER.number(form)?,
+        rate_limit: rate_limit(form)?,
+        ordering_key: ORDERING_KEY.bytes(form)?,
+        priority_field: PRIORITY.bytes(form)?,
+        fairness_field: FAIRNESS.bytes(form)?,
+        max_in_flight_per_tenant: PER_TENANT.number(form)?,
+        lookahead: LOOKAHEAD.number(form)?,
+        filter: filter::parse(form)?,
     }))
 }
 
-fn duration(form: &Parameters, name: &str, label: &str) -> Result<Option<u64>> {
-    form.get(name).map(|text| position::duration_ms(text, label)).transpose()
-}
-
-fn field(form: &Parameters, name: &str, old: Option<Vec<u8>>) -> Option<Vec<u8>> {
-    form.get(name).map(|sent| bytes(sent, old.as_deref()))
-}
-
-/// The form shows bytes that are not plain text with escapes. They stay as they are unless the user changes them.
-fn bytes<'a>(sent: &str, old: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
-    match old.into_iter().find(|old| text::value(old) == sent) {
-        Some(unchanged) => unchanged.to_vec(),
-        None if sent == text::EMPTY => Vec::new(),
-        None => sent.as_bytes().to_vec(),
-    }
-}
-
 fn backoff(form: &Parameters) -> Result<Option<Backoff>> {
-    match (duration(form, "backoff-min", "The first backoff")?, duration(form, "backoff-max", "The longest backoff")?) {
-        (Some(0), None) => Ok(Some(Backoff::NO_PAUSE)),
+    match (FIRST_BACKOFF.number(form)?, LONGEST_BACKOFF.number(form)?) {
+        (Some(0), None | Some(0)) => Ok(Some(Backoff::NO_PAUSE)),
+        (Some(0), Some(_)) => Err(LONGEST_BACKOFF.invalid("must be empty if the first backoff is 0s")),
         (Some(min_ms), None) => Ok(Some(Backoff { min_ms, max_ms: min_ms.max(Backoff::DEFAULT.max_ms) })),
+        (Some(min_ms), Some(max_ms)) if max_ms < min_ms => {
+            Err(LONGEST_BACKOFF.invalid("must not be shorter than the first backoff"))
+        }
         (Some(min_ms), Some(max_ms)) => Ok(Some(Backoff { min_ms, max_ms })),
-        (None, Some(_)) => Err(Failure::invalid("The longest backoff needs a first backoff.")),
+        (None, Some(_)) => Err(FIRST_BACKOFF.invalid("the longest backoff needs a first backoff")),
         (None, None) => Ok(None),
     }
 }
 
 fn circuit_breaker(form: &Parameters) -> Result<Option<CircuitBreaker>> {
-    match (form.number("failures", "The failures in a row")?, duration(form, "pause", "The pause")?) {
+    const INCOMPLETE: &str = "a circuit breaker needs both the failures in a row and a pause";
+    match (FAILURES.number(form)?, PAUSE.number(form)?) {
         (Some(failures), Some(pause_ms)) => Ok(Some(CircuitBreaker { failures, pause_ms })),
         (None, None) => Ok(None),
-        _ => Err(Failure::invalid("A circuit breaker needs both the failures in a row and a pause.")),
+        (None, Some(_)) => Err(FAILURES.invalid(INCOMPLETE)),
+        (Some(_), None) => Err(PAUSE.invalid(INCOMPLETE)),
     }
 }
 
-fn rate_limit(form: &Parameters, old_field: Option<Vec<u8>>) -> Result<Option<RateLimit>> {
-    let field = field(form, "rate-field", old_field);
-    let burst = form.number("rate-burst", "The burst")?;
-    match (form.number("rate", "The rate limit")?, duration(form, "rate-period", "The period")?) {
-        (Some(entries), Some(period_ms)) => Ok(Some(RateLimit { entries, period_ms, field, burst })),
-        (None, None) if field.is_none() && burst.is_none() => Ok(None),
-        _ => Err(Failure::invalid("A rate limit needs both a number of deliveries and a period.")),
+fn rate_limit(form: &Parameters) -> Result<Option<RateLimit>> {
+    const INCOMPLETE: &str = "a rate limit needs both a number of deliveries and a period";
+    match (RATE.number(form)?, PERIOD.number(form)?, RATE_FIELD.bytes(form)?, BURST.number(form)?) {
+        (Some(entries), Some(period_ms), field, burst) => Ok(Some(RateLimit { entries, period_ms, field, burst })),
+        (None, None, None, None) => Ok(None),
+        (None, ..) => Err(RATE.invalid(INCOMPLETE)),
+        (Some(_), None, ..) => Err(PERIOD.invalid(INCOMPLETE)),
     }
-}
-
-fn filter(form: &Parameters, old: &[FieldCondition]) -> Result<Option<Vec<FieldCondition>>> {
-    let mut conditions = Vec::new();
-    for (number, row) in Condition::all(form).enumerate() {
-        let old = old.get(number);
-        if let Some(unchanged) = old.filter(|old| condition_row(old) == row) {
-            conditions.push(unchanged.clone());
-        } else if !row.field.is_empty() || !row.values.is_empty() {
-            conditions.push(condition(&row, old)?);
-        }
-    }
-    Ok((!conditions.is_empty()).then_some(conditions))
-}
-
-fn condition(row: &Condition, old: Option<&FieldCondition>) -> Result<FieldCondition> {
-    if row.field.is_empty() {
-        return Err(Failure::invalid("A condition of the filter needs a field. To remove it, empty its values, too."));
-    }
-    let lines: Vec<_> = row.values.lines().filter(|line| !line.is_empty()).collect();
-    // Each line is compared with all old values, so their number must be limited first.
-    if FILTER_VALUES_MAX < lines.len() as u64 {
-        return Err(Failure::invalid("A condition of the filter has too many values."));
-    }
-    let old_values = old.map(values_of).unwrap_or_default();
-    let value = |line: &str| Blob::from(bytes(line, old_values.iter().copied()).as_slice());
-    let test = match (row.test.as_str(), lines.as_slice()) {
-        ("one-of", [_, ..]) => FieldTest::OneOf(lines.iter().map(|line| value(line)).collect()),
-        ("prefix", [line]) => FieldTest::Prefix(value(line)),
-        ("exists", []) => FieldTest::Exists,
-        _ => {
-            let advice =
-                "In the filter, \"is one of\" needs values, \"starts with\" needs one, and \"exists\" takes none.";
-            return Err(Failure::invalid(advice));
-        }
-    };
-    Ok(FieldCondition { field: bytes(&row.field, old.map(|old| &old.field[..])), test })
 }

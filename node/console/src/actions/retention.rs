@@ -1,12 +1,16 @@
 //! Converts a retention to the controls of its form, and back.
 
-use millstream_streams::{References, Retention};
+use millstream_streams::{Capacity, References, Retention};
 
-use super::form::{Control, input};
-use crate::failure::{Failure, Result};
+use super::form::{Control, number_input};
+use crate::failure::Result;
+use crate::input::{Input, Kind};
 use crate::parameters::Parameters;
-use crate::position::{self, exact_duration};
-use crate::retention::exact_size;
+
+const LENGTH: Input = Input::new("length", "Maximum length", Kind::Count);
+const AGE: Input = Input::new("age", "Maximum age", Kind::Duration).sets("retention.max_age_ms");
+const SIZE: Input = Input::new("size", "Maximum size", Kind::Size);
+const FIRST: Input = Input::new("first", "First id to keep", Kind::Text);
 
 pub(super) fn controls(retention: &Retention) -> Vec<Control> {
     let &Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = retention;
@@ -24,10 +28,14 @@ pub(super) fn controls(retention: &Retention) -> Vec<Control> {
         Some(References::Delete) => ("delete", &OPTIONS[1..]),
     };
     vec![
-        input("length", "Maximum length", "A number of entries", max_length.map(|length| length.to_string())),
-        input("age", "Maximum age", "A duration such as 7d, by the time in an id", max_age_ms.map(exact_duration)),
-        input("size", "Maximum size", "A size such as 1GiB", max_bytes.map(exact_size)),
-        input("first", "First id to keep", "An id, or a date in UTC", min_id.map(|id| id.to_string())),
+        number_input(LENGTH, "A number of entries", max_length),
+        number_input(AGE, "A duration such as 7d, by the time in an id", max_age_ms),
+        number_input(SIZE, "A size such as 1GiB", max_bytes),
+        Control::Text {
+            input: FIRST,
+            hint: "An id, or a date in UTC",
+            value: min_id.map(|id| id.to_string()).unwrap_or_default(),
+        },
         Control::Choice {
             name: "references",
             label: "Entries that a group has not acknowledged",
@@ -37,16 +45,12 @@ pub(super) fn controls(retention: &Retention) -> Vec<Control> {
     ]
 }
 
-pub(super) fn parse(form: &Parameters, now_ms: u64) -> Result<Retention> {
-    let size = |text| {
-        millstream_text::size::parse(text)
-            .map_err(|_| Failure::invalid("The maximum size must be a size such as 1GiB."))
-    };
+pub(super) fn parse(form: &Parameters, capacity: Capacity, now_ms: u64) -> Result<Retention> {
     let limits = Retention {
-        max_length: form.number("length", "The maximum length")?,
-        min_id: form.get("first").map(|text| position::first_id(text, now_ms)).transpose()?,
-        max_age_ms: form.get("age").map(|text| position::duration_ms(text, "The maximum age")).transpose()?,
-        max_bytes: form.get("size").map(size).transpose()?,
+        max_length: below_capacity(LENGTH, form, capacity.max_length)?,
+        max_age_ms: AGE.number(form)?,
+        max_bytes: below_capacity(SIZE, form, capacity.max_bytes)?,
+        min_id: FIRST.place(form, now_ms)?,
         references: References::default(),
     };
     let references = match form.text("references") {
@@ -57,4 +61,16 @@ pub(super) fn parse(form: &Parameters, now_ms: u64) -> Result<Retention> {
         _ => None,
     };
     Ok(limits.naming(references))
+}
+
+/// The command refuses this too, but blames the capacity, which this form cannot change.
+fn below_capacity(input: Input, form: &Parameters, capacity: Option<u64>) -> Result<Option<u64>> {
+    let limit = input.number(form)?;
+    if let Some((limit, capacity)) = limit.zip(capacity)
+        && capacity <= limit
+    {
+        let capacity = input.amount(capacity);
+        return Err(input.invalid(&format!("must be below the capacity of {capacity}, or the stream stays full")));
+    }
+    Ok(limit)
 }

@@ -18,6 +18,8 @@ const ROWS: usize = 100;
 struct Audit<'a> {
     frame: &'a Frame,
     before: &'a str,
+    /// Why `before` is no time.
+    problem: Option<String>,
     rows: Vec<Row>,
     first: Option<String>,
     next: Option<String>,
@@ -59,13 +61,18 @@ fn undo_of(record: &AuditRecord) -> Option<Selection> {
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { admin, caller, frame, parameters, .. } = visit;
     check(visit, READ)?;
-    let before = parameters.get("before").map(|text| position::past_ms(text, frame.now_ms)).transpose()?;
+    let before = parameters.get("before").map(|text| position::past_ms(text, frame.now_ms)).transpose();
+    let (before, problem) = match before {
+        Ok(before) => (before, None),
+        Err(failure) => (None, Some(failure.message)),
+    };
     let cursor = parameters.number("cursor", "The cursor")?;
     let period = 0..cursor.or(before).unwrap_or(u64::MAX);
     let AuditRecords { records, more_before_ms } = admin.audit_records(caller, period, ROWS).await?;
     Ok(render(&Audit {
         frame,
         before: parameters.text("before"),
+        problem,
         rows: records.into_iter().rev().map(|record| Row::new(visit, record)).collect(),
         first: cursor.map(|_| parameters.link("/archive/audit", &["before"], &[])),
         next: more_before_ms.map(|ms| parameters.link("/archive/audit", &["before"], &[("cursor", &ms.to_string())])),

@@ -6,19 +6,24 @@ use millstream_streams::undo::Selection;
 
 use super::{PREVIEW_AGE_MAX_MS, READ, UNDO, check, overview, own_task};
 use crate::background::tasks::{Mistake, Outcome, Task, Work};
-use crate::failure::{Failure, Result, sentence};
+use crate::failure::{Failure, Result};
+use crate::input::{Input, Kind};
+use crate::parameters::Parameters;
 use crate::position;
 use crate::visit::Visit;
 
 pub(crate) async fn search(visit: &Visit) -> Result<Response> {
-    let Visit { form, frame, .. } = visit;
     check(visit, READ)?;
-    let work = form.database().and_then(|db| {
-        let key = form.get("key").map(|name| Key::from_bytes(db, name.as_bytes())).transpose();
-        let key = key.map_err(|error| Failure::invalid(sentence(error)))?;
-        Ok(Work::Search { key, since_ms: position::past_ms(form.text("since"), frame.now_ms)? })
-    });
-    start(visit, work).await
+    start(visit, parse_search(&visit.form, visit.frame.now_ms)).await
+}
+
+fn parse_search(form: &Parameters, now_ms: u64) -> Result<Work> {
+    const SINCE: Input = Input::new("since", "Since", Kind::Text);
+    const KEY: Input = Input::new("key", "Key", Kind::Text);
+    let since_ms = position::past_ms(form.text(SINCE.name), now_ms).map_err(|failure| SINCE.mark(failure))?;
+    let db = form.database()?;
+    let key = KEY.bytes(form)?.map(|name| Key::from_bytes(db, &name)).transpose();
+    Ok(Work::Search { key: key.map_err(|error| KEY.invalid_name(error))?, since_ms })
 }
 
 pub(crate) async fn preview(visit: &Visit) -> Result<Response> {
@@ -60,7 +65,7 @@ pub(crate) async fn stop(visit: &Visit) -> Result<Response> {
 async fn start(visit: &Visit, work: Result<Work>) -> Result<Response> {
     match work.and_then(|work| visit.background.tasks.start(&visit.admin, &visit.caller, work)) {
         Ok(task) => Ok(lead_to(&task).await),
-        Err(failure) => match overview::with_problem(visit, Some(failure.message.clone())).await {
+        Err(failure) => match overview::with_problem(visit, Some(failure.clone())).await {
             Ok(page) => Ok((failure.status, page).into_response()),
             Err(_) => Err(failure),
         },

@@ -10,7 +10,7 @@ use millstream_streams::limits::DATABASES;
 
 use super::{READ, check, labels};
 use crate::background::tasks::Task;
-use crate::failure::{Result, sentence};
+use crate::failure::{Failure, Result, sentence};
 use crate::frame::Frame;
 use crate::parameters::Parameters;
 use crate::text;
@@ -22,7 +22,7 @@ struct Overview<'a> {
     frame: &'a Frame,
     caller: &'a Caller,
     form: &'a Parameters,
-    problem: Option<String>,
+    problem: Option<Failure>,
     has_archive: bool,
     /// `None` while the objects are being listed.
     content: Option<Result<Content>>,
@@ -30,12 +30,18 @@ struct Overview<'a> {
     is_final: bool,
 }
 
+impl Overview<'_> {
+    fn is_wrong(&self, input: &str) -> bool {
+        self.problem.as_ref().is_some_and(|problem| problem.input == Some((input, 0)))
+    }
+}
+
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     with_problem(visit, None).await
 }
 
 /// `problem` says why a form has started no task.
-pub(super) async fn with_problem(visit: &Visit, problem: Option<String>) -> Result<Response> {
+pub(super) async fn with_problem(visit: &Visit, problem: Option<Failure>) -> Result<Response> {
     let Visit { admin, caller, frame, background, .. } = visit;
     check(visit, READ)?;
     let has_archive = visit.has_archive();

@@ -44,8 +44,9 @@ pub(crate) async fn log_in(State(console): State<Arc<Console>>, request: Request
     let mut user = String::new();
     let cookie: Result<String> = async {
         let form = form(request).await?;
-        form.text("user").clone_into(&mut user);
-        let name = form.get("user").unwrap_or(DEFAULT_USER);
+        // No user name has a space, so a pasted one is never meant.
+        form.text("user").trim().clone_into(&mut user);
+        let name = if user.is_empty() { DEFAULT_USER } else { &user };
         let login =
             console.admin.begin_login(address, name, form.text("password").as_bytes()).await.map_err(refused)?;
         console.sessions.open(&headers, login).ok_or_else(|| Failure::internal("the system provides no random numbers"))

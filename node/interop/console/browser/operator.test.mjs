@@ -101,6 +101,7 @@ test("a policy is set, and a dead letter is redriven", async ({ page, cluster })
   await page.getByLabel("Maximum deliveries").fill("1");
   await button(page, "Save the policy").click();
   await expect(page.getByRole("alert")).toContainText("needs a dead-letter stream");
+  await expect(page.getByLabel("Maximum deliveries")).toBeFocused();
   await page.getByLabel("Dead-letter stream").fill("orders:dead");
   await button(page, "Save the policy").click();
   await expect(page.getByText("The policy was changed.")).toBeVisible();
@@ -147,6 +148,7 @@ test("dead letters are grouped, sorted, downloaded, selected and discarded", asy
   await page.getByLabel("Select all rows").check();
   await button(page, "Discard selected").click();
   await expect(page.locator("#impact")).toHaveText("This affects 2 dead letters.");
+  await expect(page.locator("#affected li")).toHaveText([/^\d+-\d+ customer=Ada$/, /^\d+-\d+ customer=Ada$/]);
   await button(page, "Discard").click();
   await expect(page.getByText("2 dead letters were discarded.")).toBeVisible();
   expect(await cluster.call("XLEN", "orders:dead")).toBe(1);
@@ -166,8 +168,53 @@ test("a trim shows how many entries it deletes before it does", async ({ page, c
   await expect(page.getByText("3 entries were deleted.")).toBeVisible();
 });
 
+test("a form shows its wrong input, and keeps the change of another operator", async ({ page, cluster }) => {
+  const id = await cluster.call("XADD", "orders", "*", "customer", "Ada");
+  await cluster.call("XGROUP", "CREATE", "orders", "billing", "0");
+  await cluster.call("XGROUP", "POLICY", "orders", "billing", "LEASE", 30_000, "DEADLETTER", "orders:dead");
+  await cluster.call("XREADGROUP", "GROUP", "billing", "worker-1", "STREAMS", "orders", ">");
+  await cluster.call("XFAIL", "orders", "billing", "worker-1", "card declined", "FATAL", id);
+  await expect.poll(() => cluster.call("XLEN", "orders:dead")).toBe(1);
+  await cluster.logIn(page, "/action?do=policy&stream=orders&group=billing");
+  const key = page.getByLabel("Ordering key");
+  await key.fill("account ");
+  await button(page, "Save the policy").click();
+  await expect(page.getByRole("alert")).toContainText("The ordering key ends with a space.");
+  await expect(page.getByRole("alert")).toBeInViewport();
+  await expect(key).toBeFocused();
+  await expect(key).toHaveAttribute("aria-invalid", "true");
+
+  await key.fill("account");
+  await cluster.call("XGROUP", "POLICY", "orders", "billing", "UPDATE", "LEASE", 120_000);
+  await button(page, "Save the policy").click();
+  await expect(page.getByRole("alert")).toContainText("nothing was saved. The lease is now 2m.");
+  await expect(page.getByLabel("Lease")).toHaveValue("2m");
+  await expect(key).toHaveValue("account");
+
+  await page.getByLabel("Dead-letter stream").fill("orders:failed");
+  await button(page, "Save the policy").click();
+  await expect(page.locator("#impact")).toContainText("The group has 1 dead letter in orders:dead.");
+  await expect(page.locator("#impact")).toBeInViewport();
+  await button(page, "Save the policy").click();
+  await expect(page.getByText("The policy was changed.")).toBeVisible();
+  const policy = await cluster.call("XINFO", "POLICY", "orders", "billing");
+  expect(policy.flat(Infinity)).toEqual(expect.arrayContaining([120_000, "account", "orders:failed"]));
+});
+
 test.describe("in another time zone", () => {
   test.use({ timezoneId: "Asia/Kolkata" });
+
+  test("a form accepts the local time that a page shows", async ({ page, cluster }) => {
+    const ms = Date.UTC(2020, 1, 29);
+    for (const id of [ms - 1, ms]) await cluster.call("XADD", "orders", id, "customer", "Ada");
+    await cluster.logIn(page, `/stream/entry?stream=orders&id=${ms}-0`);
+    await button(page, "UTC").click();
+    const shown = await page.getByText("2020-02-29 05:30:00").textContent();
+    await page.goto(cluster.url(1, "/action?do=trim&stream=orders"));
+    await page.getByLabel("Delete entries before").fill(shown);
+    await button(page, "Continue").click();
+    await expect(page.locator("#impact")).toHaveText("This deletes 1 entry of 2.");
+  });
 
   test("scheduled entries show their local time, and are run now", async ({ page, cluster }) => {
     const due = Date.UTC(new Date().getUTCFullYear() + 2, 0, 31, 12);
