@@ -4,6 +4,7 @@ mod actions;
 mod archive;
 mod confirmations;
 mod dead_letters;
+mod deployments;
 mod inputs;
 mod lists;
 mod pages;

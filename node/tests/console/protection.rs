@@ -1,10 +1,13 @@
 //! Other sites, other host names, logins and permissions.
 
+use std::time::Duration;
+
 use millstream_node::config::{Administrator, Config, Secret};
 use millstream_node::server::{Server, StartError};
-use millstream_node::world::World;
+use millstream_node::world::{Net, World};
 
-use super::{Browser, with_console};
+use super::{Browser, FORM, exchange, with_console};
+use crate::api::support::Node;
 use crate::diagnostics::prepare;
 use crate::resp::support::Redis;
 use crate::support::{Cluster, run};
@@ -169,4 +172,34 @@ fn a_session_that_has_ended_does_not_return_at_any_node() {
             }
         }
     });
+}
+
+/// The node shares the runtime of this test, and so its clock.
+#[tokio::test]
+async fn a_session_ends_12_hours_after_its_login_even_if_it_is_used() {
+    let node = Node::start(|config| {
+        config.console.listen = Some("localhost:7424".into());
+        config.security.administrator = Some(Administrator { name: "admin".into(), password: Secret::new("secret") });
+    })
+    .await;
+    let send = async |request: &str, cookie: &str, form: &str| {
+        let io = node.network.connect("localhost:7424").await.expect("the console listens");
+        let headers = ["Host: localhost:7424", "Origin: http://localhost:7424", FORM, &format!("Cookie: {cookie}")];
+        exchange(io, request, &headers, form).await.expect("a response")
+    };
+    let skip = async |minutes| {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_mins(minutes)).await;
+        tokio::time::resume();
+    };
+    let login = send("POST /login", "", "user=admin&password=secret").await;
+    let (cookie, attributes) = login.check(303, &[]).header("set-cookie").split_once(';').expect("attributes");
+    assert!(attributes.contains("Max-Age=43200;"), "{attributes}");
+
+    skip(12 * 60 - 5).await;
+    send("GET /streams", cookie, "").await.check(200, &["Log out"]);
+    skip(5).await;
+    assert_eq!(send("GET /streams", cookie, "").await.header("location"), "/login?next=%2Fstreams");
+    let refused = send("POST /action?do=append&stream=s", cookie, "name=a&value=b").await;
+    assert!(refused.header("location").starts_with("/login?"), "{refused:?}");
 }
