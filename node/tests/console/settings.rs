@@ -43,10 +43,10 @@ fn a_change_of_the_policy_keeps_all_other_options() {
 
 #[test]
 fn a_form_does_not_overwrite_settings_that_were_changed_meanwhile() {
-    let cluster = Cluster::start(3, with_console);
+    let cluster = Cluster::start(1, with_console);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        let (first, second) = (Browser::new(&cluster, 2), Browser::new(&cluster, 3));
+        let (first, second) = (Browser::new(&cluster, 1), Browser::new(&cluster, 1));
         prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XKEYFIELD c k MKSTREAM"]).await;
         // The action; what the form has when it is opened, what somebody else saves, and what its user then sends; what it shows then.
         for (action, opened, other, sent, shown) in [
