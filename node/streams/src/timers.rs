@@ -71,7 +71,7 @@ impl Timer {
         matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_) | Timer::KeyIndex(_))
     }
 
-    /// Returns true if the timer rewrites stored blocks, megabytes at a time, and no client waits for that.
+    /// Returns true if the timer rewrites stored blocks, megabytes at a time.
     pub fn rewrites(&self) -> bool {
         matches!(self, Timer::KeyIndex(_) | Timer::Cleaning(_) | Timer::Tombstones(_))
     }

@@ -183,7 +183,7 @@ fn compaction_is_reviewed_set_and_shown() {
         let browser = Browser::new(&cluster, 1);
         prepare(redis, &["XKEYFIELD s k MKSTREAM", "XADD s 1 k a", "XGROUP CREATE s slow 0"]).await;
         let (action, form) = ("do=compaction&stream=s", "keep=1&field=gone&value=%3Cyes%3E&lifetime=2h");
-        browser.act_after(action, form, &["This deletes all but the last 1 of each key."]).await;
+        browser.act_after(action, form, &["This deletes all but the last 1 of each key.", "The key field is k."]).await;
         let shown =
             ["Compaction keeps 1 entry of each key.", "gone=&#60;yes&#62; deletes its key after 2h", "the group slow."];
         browser.get("/stream?stream=s").await.check(200, &shown);

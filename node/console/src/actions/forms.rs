@@ -188,7 +188,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
         },
         Action::Resume => Form {
             title: "Resume this group?",
-            effect: "The group delivers entries again. An open circuit breaker is closed.",
+            effect: "The group delivers entries again. An open circuit breaker is closed, and the holds of tenants end.",
             button: "Resume",
             ..of_group(parameters, "/group")?
         },

@@ -31,8 +31,13 @@ pub(super) async fn needed(visit: &Visit, command: &Command, values: &Parameters
         Command::SetRecurring(new) => schedules::replaced_by(visit, new).await?,
         _ => None,
     };
-    // A review is for one input, and for one schedule that it replaces. If either changes afterwards, it takes another one.
-    let receipt = checksum(&(values, &replaced));
+    let key_field = match command {
+        Command::SetCompaction(new) => key_field_of(visit, &new.stream),
+        _ => None,
+    };
+    // A review is for one input, and for the schedule that it replaces or the key field by which it deletes. If one of those changes
+    // afterwards, it takes another review.
+    let receipt = checksum(&(values, &replaced, key_field));
     if visit.form.text(REVIEWED) == receipt {
         return Ok(None);
     }
@@ -86,6 +91,7 @@ async fn effects(visit: &Visit, command: &Command) -> Result<Vec<String>> {
             let (length, keep) = (entries(Amount::Exactly(info.length)), text::number(compaction.keep));
             let mut sentences =
                 vec![format!("The stream has {length}. This deletes all but the last {keep} of each key.")];
+            sentences.extend(key_field_of(visit, stream).map(|field| format!("The key field is {field}.")));
             if let Some(tombstone) = &compaction.tombstone {
                 let (field, value) = (text::line(&tombstone.field, 200), text::line(&tombstone.value, 200));
                 let lifetime = exact_duration(tombstone.lifetime_ms);
@@ -104,6 +110,11 @@ async fn effects(visit: &Visit, command: &Command) -> Result<Vec<String>> {
         Command::Append(append) => Ok(stray_spaces(&append.fields)),
         _ => Ok(Vec::new()),
     }
+}
+
+fn key_field_of(visit: &Visit, stream: &StreamName) -> Option<String> {
+    let field = visit.admin.key_field_of(stream)?.field?;
+    Some(text::line(&field, 200))
 }
 
 fn entries(amount: Amount) -> String {
