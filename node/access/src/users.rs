@@ -25,6 +25,10 @@ use super::rules;
 use super::rules::RuleError;
 use super::usage::Usage;
 
+const XADD: &CommandSpec = table::named("xadd");
+/// The argument in the rule `+xadd|webhook`.
+const WEBHOOK: &str = "webhook";
+
 /// A user and what it may do.
 #[derive(Debug)]
 pub struct Account {
@@ -37,6 +41,8 @@ pub struct Account {
     actions: ActionSet,
     /// Actions that are permitted to Redis clients with this first argument.
     first_arguments: Vec<(usize, String)>,
+    /// The user has `+xadd|webhook`. That permits no other append, because those can trim a stream or use up its ids.
+    has_webhook_rule: bool,
     /// The patterns of the permitted channels.
     channels: Vec<String>,
     /// Everything on all streams. It says nothing about channels.
@@ -52,7 +58,11 @@ impl Account {
         let all_actions = table::permissions().all(|action| actions.has(action));
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
         let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
-        let (first_arguments, channels) = (rules::first_arguments(&user.commands), rules::channels(&user).into_owned());
+        let (webhook_rules, first_arguments): (Vec<_>, Vec<_>) = rules::first_arguments(&user.commands)
+            .into_iter()
+            .partition(|(action, argument)| *action == XADD.index && argument == WEBHOOK);
+        let has_webhook_rule = !webhook_rules.is_empty();
+        let channels = rules::channels(&user).into_owned();
         let mut credentials = Vec::new();
         if user.enabled {
             for credential in user.passwords.iter().copied().map(Some).chain(user.no_password.then_some(None)) {
@@ -60,7 +70,17 @@ impl Account {
                 credentials.push((credential, since.unwrap_or(changed_at)));
             }
         }
-        Self { created_at, credentials, actions, first_arguments, channels, is_unrestricted, user, usage }
+        Self {
+            created_at,
+            credentials,
+            actions,
+            first_arguments,
+            has_webhook_rule,
+            channels,
+            is_unrestricted,
+            user,
+            usage,
+        }
     }
 
     fn valid_since(&self, credential: Option<PasswordHash>) -> Option<u64> {
@@ -341,6 +361,7 @@ impl Users {
         Ok(Caller {
             account: self.default.clone(),
             is_anonymous: true,
+            is_webhook: false,
             password: None,
             redis_login: None,
             users_at: self.changed_at,
@@ -358,6 +379,7 @@ impl Users {
         Ok(Caller {
             account: account.clone(),
             is_anonymous: false,
+            is_webhook: false,
             password: Some(given),
             redis_login: None,
             users_at: self.changed_at,
@@ -372,6 +394,8 @@ pub struct Caller {
     pub account: Arc<Account>,
     /// The client has not authenticated.
     pub is_anonymous: bool,
+    /// The call stores a webhook, so the node has built its request.
+    pub is_webhook: bool,
     /// The login ends when the user loses this password. `None` for a Redis connection, which outlasts its password as in Redis.
     pub password: Option<PasswordHash>,
     /// Records the password of a Redis connection for the health report.
@@ -412,6 +436,7 @@ impl Caller {
                 credentials: Vec::new(),
                 actions: ActionSet::default(),
                 first_arguments: Vec::new(),
+                has_webhook_rule: false,
                 channels: Vec::new(),
                 is_unrestricted: false,
             };
@@ -422,7 +447,11 @@ impl Caller {
     /// The same caller with its current permissions. An error if the user was deleted or disabled, or has lost the caller's password.
     pub fn current(&self, users: &Users) -> Result<Self, Denied> {
         if self.is_anonymous {
-            return users.anonymous(false).map(|caller| Self { origin: self.origin, ..caller });
+            return users.anonymous(false).map(|caller| Self {
+                origin: self.origin,
+                is_webhook: self.is_webhook,
+                ..caller
+            });
         }
         let account = self.account_in(users).filter(|account| account.user.enabled).ok_or(Denied::NotAuthenticated)?;
         if self.password.is_some_and(|password| !account.accepts(&password)) {
@@ -458,6 +487,9 @@ impl Caller {
 
     /// Checks an action on streams.
     pub fn check<'s>(&self, action: &CommandSpec, streams: impl Iterator<Item = &'s [u8]>) -> Result<(), Denied> {
+        if self.is_webhook && self.account.has_webhook_rule && action.index == XADD.index {
+            return self.account.check_streams(action, streams);
+        }
         self.account.check(action, streams)
     }
 
@@ -471,7 +503,9 @@ impl Caller {
         if self.is_unrestricted() {
             return Ok(());
         }
-        self.account.check_parts(command)
+        permissions::check(command, &mut |action, streams| {
+            self.check(action, streams.iter().map(|stream| stream.as_bytes()))
+        })
     }
 
     /// The caller as of a later change of the users, if it may still execute the command.
@@ -479,7 +513,8 @@ impl Caller {
         let caller = self.current(users)?;
         // A further password, say, makes no difference.
         let rules = |Self { account, .. }: &Self| {
-            (account.actions, account.first_arguments.clone(), account.user.patterns.clone(), account.channels.clone())
+            let actions = (account.actions, account.first_arguments.clone(), account.has_webhook_rule);
+            (actions, account.user.patterns.clone(), account.channels.clone())
         };
         if rules(&caller) != rules(self) && !millstream_streams::mutant!(PermissionNotRenewed) {
             caller.check_command(command)?;
@@ -509,5 +544,15 @@ mod tests {
         let renewed = after_snapshot.authenticate("ada", b"secret").expect("logged in");
         let last = changed(&after_snapshot, &["+set"]);
         assert_eq!([&caller, &renewed].map(|caller| caller.has_stayed_valid(&last)), [false, true]);
+    }
+
+    #[test]
+    fn the_rule_for_webhooks_permits_no_xadd_to_a_stream_of_that_name() {
+        let users = changed(&Users::new(0, std::iter::empty()), &["on", ">secret", "~webhook", "+xadd|webhook"]);
+        let caller = users.authenticate("ada", b"secret").expect("a login");
+        let stream = || [&b"webhook"[..]].into_iter();
+        assert!(caller.account.check_request(XADD, Some(b"webhook"), stream()).is_err());
+        assert!(caller.check(XADD, stream()).is_err());
+        assert_eq!(Caller { is_webhook: true, ..caller }.check(XADD, stream()), Ok(()));
     }
 }

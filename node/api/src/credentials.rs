@@ -19,6 +19,14 @@ use super::metered::MeteredCall;
 const FOR_EVERY_USER: [&str; 2] =
     ["/millstream.v1.SessionService/OpenSession", "/millstream.v1.SessionService/CloseSession"];
 
+/// In the extensions of the call that stores a webhook. Unlike a header, a client cannot set it.
+#[derive(Clone)]
+pub(super) struct Webhook;
+
+fn is_webhook<B>(request: &Request<B>) -> bool {
+    request.extensions().get::<Webhook>().is_some()
+}
+
 /// Credentials that were right, and their user.
 struct Known {
     header: HeaderValue,
@@ -31,7 +39,8 @@ pub(super) fn caller<B>(service: &Service, request: &Request<B>, connection: &Co
         Some(header) => authenticated(service, header, connection),
         None => service.accounts().anonymous(),
     };
-    caller.ok().filter(|caller| check_rpc(caller, request.uri().path()).is_ok())
+    let caller = Caller { is_webhook: is_webhook(request), ..caller.ok()? };
+    check_rpc(&caller, request.uri().path()).is_ok().then_some(caller)
 }
 
 /// The caller, if the current users permit this RPC. Reports a refusal.
@@ -42,6 +51,7 @@ pub(super) fn check_again<B>(
 ) -> impl Future<Output = Result<Caller, Denied>> + Send + use<B> {
     let header = request.headers().get(AUTHORIZATION).cloned();
     let path = request.uri().path().to_owned();
+    let is_webhook = is_webhook(request);
     let client = connection.client.clone();
     let address = connection.client.peer.map(|peer| peer.ip());
     async move {
@@ -55,6 +65,7 @@ pub(super) fn check_again<B>(
                 anonymous => anonymous?,
             },
         };
+        let caller = Caller { is_webhook, ..caller };
         match check_rpc(&caller, &path) {
             Ok(()) => Ok(caller),
             Err(_) => {

@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, TryFutureExt};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Uri};
+use http::{Extensions, HeaderMap, HeaderName, HeaderValue, Request, Response, Uri};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use millstream_node_transport::grpc::{Connection, Handler};
@@ -15,6 +15,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::failure::Failure;
+use crate::credentials::Webhook;
 
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -32,6 +33,7 @@ pub(super) type Answer = BoxFuture<'static, Result<Response<Body>, Failure>>;
 pub(super) struct Calls {
     grpc: Handler,
     headers: HeaderMap,
+    extensions: Extensions,
 }
 
 /// The response of a call.
@@ -43,7 +45,13 @@ pub(super) struct Reply {
 impl Calls {
     pub(super) fn new(grpc: Handler, of_request: &HeaderMap) -> Self {
         let headers = PASSED.iter().filter_map(|name| Some((name.clone(), of_request.get(name)?.clone()))).collect();
-        Self { grpc, headers }
+        Self { grpc, headers, extensions: Extensions::new() }
+    }
+
+    /// Lets the calls use the permission for webhooks.
+    pub(super) fn for_webhook(mut self) -> Self {
+        self.extensions.insert(Webhook);
+        self
     }
 
     /// Makes one call. The handler polls `request` only after the login, so a stranger cannot make the node read and parse a body.
@@ -60,6 +68,7 @@ impl Calls {
         let frame = request.map_ok(|message| Frame::data(framed(&message)));
         let mut request = Request::new(Body::new(StreamBody::new(frame.into_stream())));
         (*request.uri_mut(), *request.headers_mut()) = (path, self.headers.clone());
+        *request.extensions_mut() = self.extensions.clone();
         let timeout = timeout.map(|time| format!("{}m", time.min(TIMEOUT_MAX).as_millis()));
         if let Some(timeout) = timeout.and_then(|text| text.try_into().ok()) {
             request.headers_mut().insert("grpc-timeout", timeout);

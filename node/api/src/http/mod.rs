@@ -68,7 +68,7 @@ impl Routes {
         if let Some(name) = path.strip_prefix(STREAMS) {
             let url = url::Url::read(name, request.uri().query())?;
             return match *request.method() {
-                http::Method::POST => webhook::store(&self.service, &calls, connection, url, request),
+                http::Method::POST => webhook::store(&self.service, calls, connection, url, request),
                 http::Method::GET => feed::follow(&self.service, calls, connection, url, request.headers()),
                 _ => Err(Failure::wrong_method("GET, POST")),
             };

@@ -28,7 +28,7 @@ const IDEMPOTENCY_HEADER: &str = "idempotency-header";
 
 pub(super) fn store(
     service: &Service,
-    calls: &Calls,
+    calls: Calls,
     connection: &Connection,
     mut url: Url,
     request: Request<Content>,
@@ -44,7 +44,7 @@ pub(super) fn store(
     };
     let must_wait = append.idempotency.is_some() && !service.node().is_upgrade_finished();
     let bytes_max = service.limits.entry_bytes_max;
-    let reply = calls.call(connection, Uri::from_static(APPEND), None, async move {
+    let reply = calls.for_webhook().call(connection, Uri::from_static(APPEND), None, async move {
         if must_wait {
             return Err(ApiError::until_upgrade("a webhook with an idempotency key").into());
         }

@@ -83,6 +83,26 @@ async fn every_route_needs_a_login_and_a_permission() {
 }
 
 #[tokio::test]
+async fn a_sender_of_webhooks_can_do_nothing_else() {
+    let node = start_with_users().await;
+    set_user(&node, "sender", "on >secret %W~s +xadd|webhook").await;
+    let sender = login("sender");
+    let headers = [JSON, ("authorization", &*sender)];
+    assert_eq!(send(&node, "POST /streams/s", &headers, "a").await.status, 200);
+    assert_eq!(send(&node, "POST /streams/t", &headers, "a").await.status, 403);
+    let with_trim = r#"{"stream": "s", "fields": {"a": "b"}, "trim": {"maxLength": 0}}"#;
+    for request in [ENTRY, with_trim] {
+        assert_eq!(send(&node, &format!("POST {APPEND}"), &headers, request).await.status, 403, "{request}");
+    }
+    set_user(&node, "sender", "-xadd").await;
+    assert_eq!(send(&node, "POST /streams/s", &headers, "a").await.status, 403);
+
+    set_user(&node, "sender", "+xadd").await;
+    assert_eq!(send(&node, "POST /streams/s", &headers, "a").await.status, 200);
+    assert_eq!(send(&node, &format!("POST {APPEND}"), &headers, with_trim).await.json["trimmed"], "3");
+}
+
+#[tokio::test]
 async fn a_feed_ends_with_its_permission() {
     let node = start_with_users().await;
     let mut feed = Feed::open(&node, "/streams/s", &[("authorization", &login("reader"))]).await;
