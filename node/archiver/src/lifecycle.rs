@@ -7,7 +7,8 @@ use std::time::Duration;
 use millstream_node_archive::ArchiveError;
 use millstream_node_config::Config;
 use millstream_node_replica::{
-    ArchiveStatus, ArchivedIndex, ArchiverCalls, HoldKind, Locations, Replica, ReplicaParts, StartError, is_planned,
+    ArchiveStatus, ArchivedIndex, ArchiverCalls, HoldKind, Leadership, Locations, Replica, ReplicaParts, StartError,
+    is_planned,
 };
 use millstream_node_storage::DataDir;
 use millstream_node_world::World;
@@ -23,8 +24,11 @@ use crate::sites::record::Record;
 use crate::sites::{hold_file, other, presence, release, replaced, switch};
 use crate::{earlier, restore_at_start, standby, tasks, upload};
 
-/// How long a stopping node waits for the archive. After a start, the first upload of a leader takes 4 s.
+/// How long a stopping node waits for the first upload after a start of all nodes, which takes 4 s and a dozen requests.
+const FIRST_UPLOAD_MAX: Duration = Duration::from_secs(10);
+/// How long a node that has stopped uploads the rest of its log.
 const FLUSH_MAX: Duration = Duration::from_secs(5);
+const MAY_LACK_WRITES: &str = "the archive may lack the last writes until a leader uploads them";
 
 impl Archiver {
     /// Starts a replica as a member of its cluster or as a standby, and the tasks for that role.
@@ -66,18 +70,20 @@ impl Archiver {
         // A node that has failed may have a damaged log.
         let archive = self.archive().filter(|_| self.replica.hold().is_none() && self.replica.is_ready());
         let Some(archive) = archive else { return self.replica.shutdown().await };
-        // Only a running leader can find out that the archive belongs to its cluster.
+        // Only a leader with a majority can find out that the archive belongs to its cluster, so its followers must stay too.
         let may_find_out =
             self.progress.problem(Subject::Copy).is_none() && !self.replica.standby().awaits_start_check();
-        if self.progress.index() == 0 && may_find_out && self.replica.leader().leads_for().is_some() {
-            self.flush_archive(FLUSH_MAX).await;
+        if self.progress.index() == 0 && may_find_out && self.replica.leader().current() != Leadership::NoLeader {
+            self.flush_archive(FIRST_UPLOAD_MAX).await;
         }
         let stopped = self.replica.shutdown().await;
-        if (1..self.complete_index()).contains(&self.progress.index()) {
+        if self.progress.index() == 0 {
+            tracing::warn!("{MAY_LACK_WRITES}");
+        } else if self.progress.index() < self.complete_index() {
             let uploaded = tokio::time::timeout(FLUSH_MAX, upload::upload_rest(self, &archive)).await;
             let late = |_| Err(ArchiveError::Unavailable("the upload takes too long".to_owned()));
             if let Err(error) = uploaded.unwrap_or_else(late) {
-                tracing::warn!(%error, "the archive may lack the last writes until a leader uploads them");
+                tracing::warn!(%error, "{MAY_LACK_WRITES}");
             }
         }
         stopped

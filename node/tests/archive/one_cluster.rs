@@ -17,7 +17,7 @@ const REPLACED: &str = "has replaced this one";
 
 /// One site's view of a location.
 #[derive(Debug, Default)]
-struct Location {
+pub(super) struct Location {
     name: &'static str,
     content: Arc<MemoryStore>,
     is_down: AtomicBool,
@@ -25,7 +25,7 @@ struct Location {
 }
 
 impl Location {
-    fn new(name: &'static str) -> Arc<Self> {
+    pub(super) fn new(name: &'static str) -> Arc<Self> {
         Arc::new(Self { name, ..Self::default() })
     }
 
@@ -33,7 +33,7 @@ impl Location {
         Arc::new(Self { name: self.name, content: self.content.clone(), is_read_only, ..Self::default() })
     }
 
-    fn set_down(&self, is_down: bool) {
+    pub(super) fn set_down(&self, is_down: bool) {
         self.is_down.store(is_down, Ordering::SeqCst);
     }
 
@@ -75,7 +75,7 @@ fn at(location: &Arc<Location>) -> impl Fn(&mut Config) {
     }
 }
 
-fn start_at(nodes: u64, location: &Arc<Location>) -> Cluster {
+pub(super) fn start_at(nodes: u64, location: &Arc<Location>) -> Cluster {
     let cluster = Cluster::start(nodes, at(location));
     write(&cluster, &["XADD s * f v"]);
     wait_until_restorable(&cluster);
@@ -380,10 +380,32 @@ fn the_last_node_to_stop_uploads_the_last_writes_without_a_majority() {
     cluster.kill(leader);
     a.set_down(false);
     cluster.stop(last);
+    assert_eq!(restored_length(&a), ":3");
+}
 
+#[test]
+fn followers_that_stop_just_after_a_start_wait_for_the_first_upload() {
+    let a = Location::new("a");
+    let mut cluster = start_at(3, &a);
+    a.set_down(true);
+    restart(&mut cluster, |config| config.archive.interval = Duration::from_millis(500));
+    write(&cluster, &["XADD s * f v", "XADD s * f v"]);
+    cluster.converged();
+    let leader = cluster.leader();
+    a.set_down(false);
+    for follower in (1..=3).filter(|node| *node != leader) {
+        cluster.stop(follower);
+    }
+    // Whether a leader without a majority could still upload depends on the timing.
+    cluster.kill(leader);
+    assert_eq!(restored_length(&a), ":3");
+}
+
+/// The reply to `XLEN s` after a restore of the newest point.
+fn restored_length(location: &Location) -> String {
     let mut restored = Cluster::prepare(1, with_resp);
-    restore(a.content.clone(), Until::End, &restored, false).expect("restored");
+    restore(location.content.clone(), Until::End, &restored, false).expect("restored");
     restored.boot(1).expect("it starts");
     restored.leader();
-    assert_eq!(ask(&restored, "XLEN s"), ":3");
+    ask(&restored, "XLEN s")
 }
