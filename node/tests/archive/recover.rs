@@ -1,8 +1,10 @@
 //! `history` and `recover`.
 
+use millstream_client::Error;
 use millstream_streams::{Rules, State};
 use pb::recover_key_request::Before;
 
+use super::one_cluster::{Location, start_at};
 use super::*;
 
 fn history(cluster: &Cluster, key: &'static str) -> Vec<pb::HistoryEvent> {
@@ -153,6 +155,35 @@ fn undo(cluster: &Cluster, event: &pb::HistoryEvent, dry_run: bool) -> pb::Undon
     let before = event.at.map(|at| pb::undo_request::Before::BeforeLogIndex(at.log_index));
     let request = pb::UndoRequest { selection: event.undo.clone(), before, merge: true, dry_run, source: None };
     call(cluster, request).expect("an undo")
+}
+
+#[test]
+fn an_undo_whose_node_fails_is_not_repeated_silently() {
+    let location = Location::new("a");
+    let mut cluster = start_at(3, &location);
+    write(&cluster, &["DEL s"]);
+    let event = history(&cluster, "s").pop().expect("the deletion");
+    let before = event.at.map(|at| pb::undo_request::Before::BeforeLogIndex(at.log_index));
+    let request = pb::UndoRequest { selection: event.undo.clone(), before, merge: true, ..Default::default() };
+
+    // The undo waits for the store, and reports its progress meanwhile.
+    location.set_down(true);
+    let options = cluster.client_options([1]);
+    let (progress, has_begun) = std::sync::mpsc::channel();
+    let call = std::thread::spawn(move || {
+        run(async {
+            let client = millstream_client::Client::connect(options).expect("sound options");
+            client.archive(request, |_| progress.send(()).expect("a receiver")).await
+        })
+    });
+    has_begun.recv().expect("progress");
+    cluster.kill(1);
+    location.set_down(false);
+    let result = call.join().expect("no panic");
+    assert!(matches!(result, Err(Error::OutcomeUnknown { .. })), "{result:?}");
+
+    cluster.leader();
+    assert_eq!(undo(&cluster, &event, false).recovered, 1);
 }
 
 fn whole_history(cluster: &Cluster) -> pb::History {

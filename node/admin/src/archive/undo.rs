@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::import::{Importer, refused};
 use crate::archive::{BEHIND, FLUSH_TIME, Replaying, Source, check_readable};
-use crate::{Admin, Caller, Error, Result};
+use crate::{Admin, Caller, Error, Result, Unavailable};
 use millstream_node_service::audit::{Action, Effect, text};
 
 /// The keys that a result describes. Further ones that are not restored follow until the result has about this many bytes.
@@ -438,9 +438,36 @@ impl Importer<'_> {
             }
             Err(Error::Refused(Refusal::InvalidArgument { problem, .. })) => problem,
             Err(Error::Refused(refusal @ Refusal::WrongType { .. })) => refusal.to_string(),
-            Err(error) => return Err(error),
+            Err(error) => return Err(interrupted(error)),
         };
         (result.outcome, result.restored, result.notes) = (UndoOutcome::Conflict, 0, vec![conflict]);
         Ok(())
+    }
+}
+
+/// Other keys may be done, so the error must not tell the client that nothing has changed, and that it can silently try again.
+fn interrupted(error: Error) -> Error {
+    let cause = match &error {
+        Error::Unavailable(Unavailable::NotLeader(_) | Unavailable::NoLeader) => "the leader has changed",
+        Error::Unavailable(Unavailable::NotReady) => "the node is stopping or far behind",
+        Error::Unavailable(Unavailable::Overloaded { .. }) => "the leader is overloaded",
+        Error::Unavailable(Unavailable::DiskFull { .. }) => "the disks are nearly full",
+        Error::Archive(ArchiveError::Unavailable(problem)) => problem,
+        _ => return error,
+    };
+    Unavailable::CommitUnknown(format!("the undo was interrupted: {cause}")).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_during_the_imports_leaves_the_outcome_unknown() {
+        let store_outage = ArchiveError::Unavailable("no answer".to_owned());
+        for error in [Error::from(Unavailable::NotReady), store_outage.into()] {
+            assert!(matches!(interrupted(error), Error::Unavailable(Unavailable::CommitUnknown(_))));
+        }
+        assert!(matches!(interrupted(refused("source", "a problem")), Error::Refused(_)));
     }
 }
