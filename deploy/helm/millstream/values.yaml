@@ -45,14 +45,14 @@ persistence:
   storageClass: ""
 
 # The limit fits the defaults of a node: 700 MiB with 10 million entries of 100 bytes, twice the 1 GiB of maxmemory for values that
-# are not streams, and 512 MiB for Redis connections. Change it together with maxmemory; a node logs a warning if they do
+# are not streams, and 3 GiB for the largest request. Change it together with maxmemory; a node logs a warning if they do
 # not fit. The request fits a node that has only streams. See docs/operations/sizing.md.
 resources:
   requests:
     cpu: 500m
     memory: 1Gi
   limits:
-    memory: 4Gi
+    memory: 6Gi
 
 # A restarted node is ready no sooner than this, and only when it has caught up. A rollout stops the next node after that.
 readinessDelaySeconds: 10
