@@ -1,4 +1,4 @@
-"""A shop that passes all checks of `millstream dev chaos`: it places orders for 70 s, and writes one invoice for each."""
+"""A shop that passes all checks of `millstream dev chaos`: it places orders for 85 s, and writes one invoice for each."""
 
 import itertools
 import os
@@ -9,7 +9,7 @@ from redis import Redis, RedisError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-SECONDS = int(os.environ.get("SHOP_SECONDS", "70"))
+SECONDS = int(os.environ.get("SHOP_SECONDS", "85"))
 
 
 class Shop:

@@ -49,6 +49,10 @@ pub(crate) enum Target {
     All,
     Clients,
     Archive,
+    /// The node to which the program of a chaos run writes, or else node 1.
+    InUse,
+    /// The nodes that are frozen.
+    Frozen,
 }
 
 impl FromStr for Targets {

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::guard;
 use crate::network::ports::{Port, Ports};
+use crate::network::protocols::Service;
 use crate::network::proxy::{self, Network};
 
 pub(crate) struct Node {
@@ -75,7 +76,13 @@ impl Node {
                 (_, Some(host)) => command.arg(format!("--{prefix}advertise={host}:{}", port.advertised.port())),
             };
             if port.direct != port.advertised {
-                proxies.spawn(proxy::serve(self.network.clone(), self.number, port, prefix == "peer-"));
+                let service = match prefix {
+                    "" => Service::Api,
+                    "resp-" => Service::Redis,
+                    "peer-" => Service::Peers,
+                    _ => Service::Other,
+                };
+                proxies.spawn(proxy::serve(self.network.clone(), self.number, port, service));
             }
         }
         self.take_file("start");

@@ -75,7 +75,7 @@ impl Program {
     }
 
     /// Its process group, whose id stays valid while this value lives.
-    pub(crate) fn group(&self) -> Group {
+    fn group(&self) -> Group {
         Group { ids: BTreeSet::from([self.group]), guard: self.guard.id(), mark: self.mark }
     }
 
@@ -106,18 +106,15 @@ impl Program {
 
 /// The process groups of a [`Program`].
 #[derive(Clone)]
-pub(crate) struct Group {
+struct Group {
     ids: BTreeSet<u32>,
     guard: u32,
     mark: Option<u64>,
 }
 
-/// Process groups that are stopped while this value lives.
-pub(crate) struct Stopped(Group);
-
 impl Group {
     /// Adds the groups that descendants lead now, as `timeout` does in a script. Nothing reserves their ids, so use the result at once.
-    pub(crate) fn with_descendants(&self) -> Self {
+    fn with_descendants(&self) -> Self {
         let (processes, mut group) = (processes::running(), self.clone());
         if let Some(variable) = self.mark.map(|mark| format!("{MARK}={mark}")) {
             // For `kill`, the groups 0 and 1 would mean this process and all processes.
@@ -156,21 +153,7 @@ impl Group {
     }
 
     fn signal(&self, signal: libc::c_int) {
-        // The youngest first, so that a shell that continues does not find its jobs stopped.
-        self.ids.iter().rev().for_each(|id| guard::signal(-(*id as i32), signal));
-    }
-
-    pub(crate) fn stop(&self) -> Stopped {
-        self.signal(libc::SIGSTOP);
-        // It must still act if this process is killed.
-        guard::signal(self.guard as i32, libc::SIGCONT);
-        Stopped(self.clone())
-    }
-}
-
-impl Drop for Stopped {
-    fn drop(&mut self) {
-        self.0.signal(libc::SIGCONT);
+        self.ids.iter().for_each(|id| guard::signal(-(*id as i32), signal));
     }
 }
 

@@ -149,11 +149,6 @@ impl Activity {
         self.program.since_ms = Some(now_ms);
     }
 
-    /// Whether the program has appended or finished an entry after this time.
-    pub(super) fn has_progress_after(&self, ms: u64) -> bool {
-        self.program.since_ms.is_some_and(|since_ms| ms < since_ms)
-    }
-
     /// The time of the program's first append or acknowledgement.
     pub(super) fn first_progress_ms(&self) -> Option<u64> {
         self.program.first_ms

@@ -17,7 +17,7 @@ pub struct Expectations {
     pub exactly_once: Vec<Results>,
     /// Entries with the same one of these values get their results in order. The stream is an input of `exactly_once`.
     pub in_order: Vec<Values>,
-    /// The number of dead letters that all groups together may make.
+    /// The number of dead letters that all groups together may make. `None` allows none, but adds no faults to provoke them.
     pub max_dead_letters: Option<u64>,
     /// A command of the shell that must succeed after the program.
     pub verify: Option<String>,

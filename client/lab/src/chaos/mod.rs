@@ -22,7 +22,7 @@ pub use millstream_timeline::Judgement;
 use millstream_timeline::{self as timeline, Period, Timeline};
 use millstream_workload::clients::Workload;
 use millstream_workload::entropy::Rng;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::activity::PREFIX;
@@ -36,6 +36,7 @@ use crate::cluster::Cluster;
 use crate::directory::has_nodes;
 use crate::error::Error;
 use crate::fault::Fault;
+pub use crate::network::writes::Kills;
 use crate::options::Options;
 use crate::program::Program;
 
@@ -85,6 +86,8 @@ pub struct Run {
 /// The result of a run.
 pub struct Report {
     pub timeline: Timeline,
+    /// The kills at each regular write of the program. Empty if no check needs kills.
+    pub kills: Vec<Kills>,
     /// The steps and figures that were left out, each with the reason.
     pub skipped: Vec<String>,
     /// `None` if the data was removed.
@@ -170,7 +173,13 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
     if is_kept {
         cluster.keep_data();
     }
-    Ok(Report { timeline, skipped: skipped.into_inner(), data_dir: is_kept.then(|| cluster.data_dir().to_owned()) })
+    let kills = if run.expectations.kills_program() { cluster.network.writes.lock().kills() } else { Vec::new() };
+    Ok(Report {
+        timeline,
+        kills,
+        skipped: skipped.into_inner(),
+        data_dir: is_kept.then(|| cluster.data_dir().to_owned()),
+    })
 }
 
 impl Run {
@@ -236,6 +245,11 @@ impl Driver<'_> {
         faults
     }
 
+    /// The longest time with only kills before the random faults, which leave the program too little time to reach each of its writes.
+    fn first_kills_time(&self, run: &Run) -> Duration {
+        if run.expectations.kills_program() && run.scenario.is_none() { self.duration / 2 } else { Duration::ZERO }
+    }
+
     /// For how long the program is killed again and again. A restart during the long outage would hide that it stands still.
     fn kill_time(&self, run: &Run) -> Duration {
         let outage = run.expectations.outage().filter(|_| run.scenario.is_none()).map(|it| it + OUTAGE_LEAD);
@@ -253,7 +267,7 @@ impl Driver<'_> {
         observer.begin_phase("faults", &format!("seed {}, nodes at {}", run.seed, cluster.endpoints().join(",")));
         let stdout = || if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
         let start = || Program::start_with(cluster, &run.program, stdout(), run.expectations.kills_program());
-        run.expectations.appended_once().for_each(|stream| cluster.network.lost_appends.watch(stream));
+        cluster.network.writes.lock().watch(PREFIX, run.expectations.appended_once().cloned());
         let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
         let Some(mut program) = start()? else {
             self.faults_and_repair(&has_exited).await;
@@ -263,17 +277,11 @@ impl Driver<'_> {
         let direct = cluster.nodes.iter().map(|node| node.ports.grpc.direct.to_string());
         let client = Client::connect(ClientOptions::new(direct))?;
         let (ledger, watched) = (Ledger::default(), Vec::from_iter(run.expectations.watched()));
-        let rng = Rng::stream(run.seed, "kills");
-        let mut killer = Killer {
-            cluster,
-            client: &client,
-            activity: &observer.activity,
-            rng,
-            loses_requests: run.scenario.is_none(),
-            kills: Vec::new(),
-        };
-        let is_repaired = tokio::sync::Notify::new();
+        let mut killer = Killer { cluster, rng: Rng::stream(run.seed, "kills"), kills: Vec::new() };
+        let (may_begin, is_repaired, faults_start_ms) = (Notify::new(), Notify::new(), Cell::new(start_ms));
         let faults = async {
+            may_begin.notified().await;
+            faults_start_ms.set(cluster.now_ms());
             self.faults_and_repair(&has_exited).await;
             is_repaired.notify_one();
             let groups =
@@ -282,7 +290,14 @@ impl Driver<'_> {
         };
         let ending = async {
             let restart = || start()?.ok_or_else(|| Error::Usage("there is no program".to_owned()));
-            let exit = match killer.run(&mut program, restart, Instant::now() + self.kill_time(run)).await {
+            let is_tested = || cluster.network.writes.lock().are_all_tested();
+            let mut exit =
+                killer.run(&mut program, restart, Instant::now() + self.first_kills_time(run), is_tested).await;
+            may_begin.notify_one();
+            if matches!(exit, Ok(None)) {
+                exit = killer.run(&mut program, restart, Instant::now() + self.kill_time(run), || false).await;
+            }
+            let exit = match exit {
                 Ok(None) => tokio::select! {
                     exit = program.wait() => Some(exit),
                     () = is_repaired.notified() => timeout(run.grace, program.wait()).await.ok(),
@@ -338,7 +353,8 @@ impl Driver<'_> {
             is_random: run.scenario.is_none(),
             serving: activity.serving(),
             first_progress_ms: activity.first_progress_ms(),
-            outage_ms: outage.map(|outage| start_ms + self.duration.saturating_sub(outage).as_millis() as u64),
+            outage_ms: outage
+                .map(|outage| faults_start_ms.get() + self.duration.saturating_sub(outage).as_millis() as u64),
         };
         let checks = judge.check(&run.expectations).await;
         // The command of `--verify` may have cleaned up.

@@ -185,15 +185,15 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, losses: &[Fa
     steps
 }
 
-/// Ends the faults with a long one from `at` on: the node of `REDIS_URL` is frozen, and all connections of clients break once. Unlike a
-/// kill, that also stops a client without a timeout.
+/// Ends the faults with a long one from `at` on: the node that the program uses is frozen. Unlike a kill, that also stops a client
+/// without a timeout. The other nodes lose replies for a moment, so that clients which try the nodes in turn reach the frozen one too.
 pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration, end: Duration) {
     // The last node that was down must have time to return, or two would be missing.
     steps.retain(|step| step.at + step.lasts.unwrap_or_default() + GAP_MIN <= at);
+    steps.push(Step { at, fault: Fault::Freeze(Targets(vec![Target::InUse])), lasts: None });
     steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS / 2) });
-    steps.push(Step { at, fault: Fault::Freeze(Targets(vec![Target::Node(1)])), lasts: None });
     // After a thaw, the node would apply requests that are older than the default window of idempotency keys.
-    steps.push(Step { at: end - GAP_MIN / 2, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
+    steps.push(Step { at: end - GAP_MIN / 2, fault: Fault::Kill(Targets(vec![Target::Frozen])), lasts: None });
 }
 
 /// The faults of one kind occur together.

@@ -272,6 +272,11 @@ impl Cluster {
                 Target::All => Ok(self.members().map(|node| Host::Node(node.number)).collect()),
                 Target::Clients => Ok(vec![Host::Clients]),
                 Target::Archive => Ok(vec![Host::Archive]),
+                Target::InUse => Ok(vec![Host::Node(self.network.writes.lock().node_in_use().unwrap_or(1))]),
+                Target::Frozen => {
+                    let is_frozen = |number: &usize| self.faults.lock().has(&Effect::Frozen(*number));
+                    Ok((1..=self.nodes.len()).filter(is_frozen).map(Host::Node).collect())
+                }
             };
             match sides.map(|side| side.iter().map(&mut hosts).collect::<Result<Vec<_>, _>>()) {
                 [Ok(side), Ok(other)] => return Ok([side, other].map(|hosts| hosts.into_iter().flatten().collect())),

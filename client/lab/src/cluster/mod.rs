@@ -69,7 +69,8 @@ impl Cluster {
             links: Default::default(),
             owners: Owners::new(options.nodes),
             reconnections: 0.into(),
-            lost_appends: Default::default(),
+            writes: Mutex::default(),
+            release: Default::default(),
         });
         let mut reservations = Reservations::default();
         let mut nodes = Vec::new();

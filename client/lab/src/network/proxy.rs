@@ -16,9 +16,11 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::links::{Host, LinkFault, Links};
-use super::lost_appends::LostAppends;
 use super::owner::Owners;
 use super::ports::Port;
+use super::protocols::Service;
+use super::tap::{Action, Passage, Tap};
+use super::writes::Writes;
 
 const BUFFER_BYTES: usize = 32 << 10;
 /// Delayed data in one direction of a connection. Like TCP's window, it limits the rate of a slow link.
@@ -40,7 +42,9 @@ pub(crate) struct Network {
     pub(crate) owners: Owners,
     /// The number of connections that have begun while replies were lost.
     pub(crate) reconnections: AtomicUsize,
-    pub(crate) lost_appends: LostAppends,
+    pub(crate) writes: Mutex<Writes>,
+    /// Closes the connections that are held for a kill of the program.
+    pub(crate) release: Notify,
 }
 
 impl Network {
@@ -50,7 +54,7 @@ impl Network {
             return Spared::Parts(0);
         }
         let number = self.reconnections.fetch_add(1, Ordering::Relaxed);
-        if self.lost_appends.is_watching() && !number.is_multiple_of(COUNTED_ONE_IN) {
+        if self.writes.lock().watches_appends() && !number.is_multiple_of(COUNTED_ONE_IN) {
             return Spared::UntilAppend;
         }
         Spared::Parts(number % (SPARED_REPLIES_MAX + 1))
@@ -69,26 +73,32 @@ enum Spared {
     UntilAppend,
 }
 
+impl Spared {
+    /// What happens to the next part.
+    fn next(&mut self) -> Passage {
+        match self {
+            Self::Parts(0) => Passage::Lost,
+            Self::Parts(left) => {
+                *left -= 1;
+                Passage::Delayed
+            }
+            Self::UntilAppend => Passage::LostIfAppend,
+        }
+    }
+}
+
 /// One end of a connection. The search for a node takes milliseconds, so it begins only at the first fault.
 type End = Shared<BoxFuture<'static, Option<Host>>>;
 
 /// Gets each part of the data before it is passed on.
-type OnPart<'a> = &'a (dyn Fn(&[u8]) + Sync);
-
-/// What the proxy learns about the requests of a connection.
-struct Taps<'a> {
-    on_request: OnPart<'a>,
-    on_reply: OnPart<'a>,
-    /// Whether an append to a watched stream waits for its reply.
-    is_appending: &'a (dyn Fn() -> bool + Sync),
-}
+type OnPart<'a> = &'a (dyn Fn(&[u8], Passage) -> Action + Sync);
 
 fn known(host: Host) -> End {
     std::future::ready(Some(host)).boxed().shared()
 }
 
 /// Listens while the node `number` does. Followers and clients leave a dead leader sooner if its port refuses connections.
-pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_for_peers: bool) {
+pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, service: Service) {
     loop {
         let listening = async {
             TcpStream::connect(port.direct).await?;
@@ -108,7 +118,7 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
                 sleep(RETRY_PAUSE).await;
                 continue;
             };
-            let source = if is_for_peers {
+            let source = if service == Service::Peers {
                 let (network, ports, since) =
                     (network.clone(), (address.port(), port.advertised.port()), Instant::now());
                 let search = async move { network.owners.find(ports, since).await };
@@ -126,20 +136,10 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
             let spared = network.spared_replies(number);
             let (refused, network) = (refused.clone(), network.clone());
             tokio::spawn(async move {
-                let unanswered = Mutex::new(Vec::<u8>::new());
-                let on_request = |part: &[u8]| {
-                    if !is_for_peers && unanswered.lock().len() < BUFFER_BYTES {
-                        unanswered.lock().extend_from_slice(part);
-                    }
-                };
-                let on_reply = |_: &[u8]| unanswered.lock().clear();
-                let is_appending = || network.lost_appends.has_append(&unanswered.lock());
-                let taps = Taps { on_request: &on_request, on_reply: &on_reply, is_appending: &is_appending };
-                let ended = relay(stream, port, inward, spared, taps).await;
-                match ended.map_err(|error| error.kind()) {
-                    Err(io::ErrorKind::ConnectionRefused) => refused.notify_one(),
-                    Err(io::ErrorKind::ConnectionAborted) => network.lost_appends.note(&unanswered.lock()),
-                    _ => {}
+                let tap = Tap::new(&network.writes, number, service);
+                let ended = relay(stream, port, inward, spared, &tap, &network.release).await;
+                if ended.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+                    refused.notify_one();
                 }
             });
         }
@@ -151,7 +151,8 @@ async fn relay(
     port: Port,
     mut inward: Direction,
     spared: Spared,
-    taps: Taps<'_>,
+    tap: &Tap<'_>,
+    release: &Notify,
 ) -> io::Result<()> {
     // In a real network, a connection that begins and ends during a partition never reaches the node.
     let mut early = Vec::new();
@@ -175,11 +176,10 @@ async fn relay(
     let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone(), spared };
     let ((from_outer, to_outer), (from_inner, to_inner)) = (outer.split(), inner.split());
     // Each direction ends by itself, so that a client gets the last reply of a node that no longer reads.
-    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner, taps.on_request, taps.is_appending);
-    let (requests, replies) = (
-        std::pin::pin!(requests),
-        std::pin::pin!(outward.copy(from_inner, to_outer, taps.on_reply, taps.is_appending)),
-    );
+    let on_request = |part: &[u8], passage| tap.request(part, passage);
+    let on_reply = |part: &[u8], passage| tap.reply(part, passage);
+    let requests = std::pin::pin!(inward.copy(early.as_slice().chain(from_outer), to_inner, &on_request, release));
+    let replies = std::pin::pin!(outward.copy(from_inner, to_outer, &on_reply, release));
     match futures::future::select(requests, replies).await {
         futures::future::Either::Left((Err(error), _)) if error.kind() == io::ErrorKind::ConnectionAborted => {
             Err(error)
@@ -218,7 +218,7 @@ impl Direction {
         mut input: impl AsyncRead + Unpin,
         mut output: impl AsyncWrite + Unpin,
         on_part: OnPart<'_>,
-        is_appending: &(dyn Fn() -> bool + Sync),
+        release: &Notify,
     ) -> io::Result<()> {
         // Each part with the time of its arrival. An empty one is the end.
         let mut delayed: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
@@ -227,26 +227,15 @@ impl Direction {
             buffer.clear();
             if let Some((arrival, _)) = delayed.front() {
                 self.until_open().await;
-                let delay = match self.fault().await {
-                    Some(LinkFault::Reset) => {
-                        self.spared = match self.spared {
-                            Spared::Parts(left @ 1..) => Spared::Parts(left - 1),
-                            Spared::UntilAppend if !is_appending() => Spared::UntilAppend,
-                            _ => return Err(io::ErrorKind::ConnectionAborted.into()),
-                        };
-                        Duration::ZERO
-                    }
-                    Some(LinkFault::Slow(delay)) => delay,
-                    Some(LinkFault::Cut) | None => Duration::ZERO,
-                };
-                let due = *arrival + delay;
+                let fault = self.fault().await;
+                let due = if let Some(LinkFault::Slow(delay)) = fault { *arrival + delay } else { *arrival };
                 if let Some((_, part)) = delayed.pop_front_if(|_| due <= Instant::now()) {
-                    if part.is_empty() {
+                    let passage = if fault == Some(LinkFault::Reset) { self.spared.next() } else { Passage::Delayed };
+                    if part.is_empty() && passage != Passage::Lost {
                         return output.shutdown().await;
                     }
                     delayed_bytes -= part.len();
-                    on_part(&part);
-                    output.write_all(&part).await?;
+                    pass(&part, on_part(&part, passage), &mut output, release).await?;
                     continue;
                 }
                 tokio::select! {
@@ -255,8 +244,7 @@ impl Direction {
                     Ok(()) = self.links.changed() => continue,
                 }
             } else if 0 < input.read_buf(&mut buffer).await.unwrap_or(0) && self.fault().await.is_none() {
-                on_part(&buffer);
-                output.write_all(&buffer).await?;
+                pass(&buffer, on_part(&buffer, Passage::Prompt), &mut output, release).await?;
                 continue;
             }
             has_ended = buffer.is_empty();
@@ -266,9 +254,28 @@ impl Direction {
     }
 }
 
+async fn pass(part: &[u8], action: Action, output: &mut (impl AsyncWrite + Unpin), release: &Notify) -> io::Result<()> {
+    match action {
+        Action::Pass => return output.write_all(part).await,
+        Action::HoldAfter(bytes) => {
+            let released = release.notified();
+            output.write_all(&part[..bytes]).await?;
+            released.await;
+        }
+        Action::Close => {}
+    }
+    Err(io::ErrorKind::ConnectionAborted.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    static RELEASE: Notify = Notify::const_new();
+
+    fn unless_lost(_: &[u8], passage: Passage) -> Action {
+        if passage == Passage::Lost { Action::Close } else { Action::Pass }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn delays_overlap_and_a_cut_holds_data_until_it_is_healed() {
@@ -281,7 +288,7 @@ mod tests {
             to: known(Host::Node(1)),
             spared: Spared::Parts(0),
         };
-        tokio::spawn(direction.copy(input, output, &|_| {}, &|| false));
+        tokio::spawn(direction.copy(input, output, &unless_lost, &RELEASE));
 
         let (start, delay, mut received) = (Instant::now(), Duration::from_secs(1), vec![0; 3]);
         add(LinkFault::Slow(delay));
@@ -309,7 +316,7 @@ mod tests {
             to: known(Host::Clients),
             spared: Spared::Parts(2),
         };
-        let copying = tokio::spawn(direction.copy(input, output, &|_| {}, &|| false));
+        let copying = tokio::spawn(direction.copy(input, output, &unless_lost, &RELEASE));
         sender.write_all(b"abc").await.expect("open");
         assert_eq!(
             copying.await.expect("no panic").map_err(|error| error.kind()),
@@ -321,20 +328,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reset_can_wait_for_the_reply_to_an_append() {
-        let links = watch::Sender::new(Links::default());
-        links.send_modify(|links| links.add((Host::Node(1), Host::Clients), LinkFault::Reset));
-        let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
-        let (from, to) = (known(Host::Node(1)), known(Host::Clients));
-        let direction = Direction { links: links.subscribe(), from, to, spared: Spared::UntilAppend };
-        let replies = AtomicUsize::new(0);
-        let count = |_: &[u8]| _ = replies.fetch_add(1, Ordering::Relaxed);
-        let is_appending = || replies.load(Ordering::Relaxed) == 10;
-        let (copied, _) =
-            tokio::join!(direction.copy(input, output, &count, &is_appending), sender.write_all(b"0123456789ab"));
-        assert_eq!(copied.map_err(|error| error.kind()), Err(io::ErrorKind::ConnectionAborted));
-        let mut received = Vec::new();
-        receiver.read_to_end(&mut received).await.expect("closed");
-        assert_eq!(received, b"0123456789");
+    async fn held_data_is_dropped_with_its_connection() {
+        let (release, mut output) = (Notify::new(), Vec::new());
+        let mut held = Box::pin(pass(b"abc", Action::HoldAfter(2), &mut output, &release));
+        assert!((&mut held).now_or_never().is_none());
+        release.notify_waiters();
+        assert_eq!(held.await.map_err(|error| error.kind()), Err(io::ErrorKind::ConnectionAborted));
+        assert_eq!(output, b"ab");
     }
 }

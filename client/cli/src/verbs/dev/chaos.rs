@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use millstream_lab::Signals;
-use millstream_lab::chaos::{self, Expectations, Judgement, Report, Results, Run, Values, parse_time};
+use millstream_lab::chaos::{self, Expectations, Judgement, Kills, Report, Results, Run, Values, parse_time};
 use serde_json::json;
 
 use super::options::Nodes;
@@ -25,10 +25,11 @@ pub(super) struct Chaos {
     /// Chooses the faults [default: random]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Time with faults, at most 1h; it ends earlier if the program exits [default: 1m, or the length of the scenario]
+    /// Time with faults, at most 1h; it ends earlier if the program exits. Kills of the program can add half of it
+    /// [default: 1m, or the length of the scenario]
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     duration: Option<Duration>,
-    /// TOML file with the faults, instead of random ones. Each step has the keys at, do, target and for
+    /// TOML file with the faults, instead of random ones. Each step has the TOML keys at, do, target and for
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
     /// Time for which the program may still run after the repair, before it gets SIGTERM
@@ -65,7 +66,8 @@ struct Checks {
     /// Entries with the same value in the field get their results in order. Needs --exactly-once for the stream
     #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
     in_order: Vec<String>,
-    /// All groups together make at most this many dead letters. The run loses replies
+    /// All groups together make at most this many dead letters; without this option, any dead letter fails the run. With it, the run
+    /// loses replies
     #[arg(long, value_name = "N")]
     max_dead_letters: Option<u64>,
     /// This command of the shell succeeds after the program has ended. The run kills and restarts the program
@@ -74,7 +76,7 @@ struct Checks {
     /// No entry from before the repair is pending at the end. The run kills and restarts the program
     #[arg(long)]
     nothing_pending: bool,
-    /// The program never stands still for longer while the cluster serves. The run freezes node 1 for longer
+    /// The program never stands still for longer while the cluster serves. The run freezes the node that it uses for longer
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     max_pause: Option<Duration>,
     /// The program ends by itself with the exit code 0
@@ -127,7 +129,7 @@ impl Chaos {
         let (expectations, redirects_output) = (self.checks.expectations(), out.format() == Format::Json);
         let run = Run { seed, duration, scenario, program, grace, expectations, redirects_output };
         let running = Box::pin(chaos::run(self.nodes.options(data_dir), &run));
-        let Report { mut timeline, skipped, data_dir } = Signals::new()?.or_interrupted(running).await??;
+        let Report { mut timeline, kills, skipped, data_dir } = Signals::new()?.or_interrupted(running).await??;
         timeline.command = command(self.seed.is_none().then_some(seed));
         let written = page.write(&timeline.html());
 
@@ -149,6 +151,7 @@ impl Chaos {
         };
         let (page, data_dir) = (page.path().display().to_string(), data_dir.map(|path| path.display().to_string()));
         let mut lines = vec![String::new(), timeline.text().trim_end().to_owned()];
+        lines.extend(kill_table(&kills));
         lines.extend(skipped.iter().map(|reason| format!("Skipped {reason}")));
         lines.extend(data_dir.iter().map(|path| format!("The data and the logs are in {path}")));
         lines.extend(written.is_ok().then(|| format!("The timeline is in {page}")));
@@ -160,6 +163,7 @@ impl Chaos {
             "report": page,
             "data_dir": data_dir,
             "faults": timeline.faults,
+            "kills": kills,
             "skipped": skipped,
             "checks": timeline.checks,
             "program": timeline.program,
@@ -168,6 +172,18 @@ impl Chaos {
         let printed = out.result(lines.join("\n"), json).and_then(|()| out.flush());
         result.and(written).and(printed.map_err(CliError::from))
     }
+}
+
+/// How often the program was killed at each of its writes.
+fn kill_table(kills: &[Kills]) -> Vec<String> {
+    if kills.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = vec!["Kills of your program at its writes:".to_owned()];
+    let line =
+        |Kills { write, before, after }: &Kills| format!("{before:4} before, {after} after {}", write.escape_debug());
+    lines.extend(kills.iter().map(line));
+    lines
 }
 
 /// The command that repeats this run. `seed` is given if the arguments lack it.

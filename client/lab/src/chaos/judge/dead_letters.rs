@@ -58,7 +58,8 @@ pub(super) async fn check(
     } else {
         // If entries also fail without a fault, then a fault at the same time is a coincidence.
         cases.iter_mut().for_each(|case| case.fault = None);
-        "Correct what the reasons name. If a restart has used up the deliveries of an entry, allow more of them."
+        "Correct what the reasons name. If a restart has used up the deliveries of an entry, allow more of them. If you expect dead \
+         letters, raise --max-dead-letters."
     };
     let finding = Finding { problem: format!("The workers have made {counted}."), advice: advice.to_owned(), cases };
     Ok(ProgramCheck::judged(name(allowed), counted, Some(finding)))

@@ -4,6 +4,7 @@ mod cases;
 mod dead_letters;
 mod duplicates;
 mod gaps;
+mod kills;
 mod ledger;
 mod order;
 mod results;
@@ -23,6 +24,7 @@ use millstream_workload::history::GroupName;
 use tokio::time::timeout;
 
 use self::cases::{CASES_MAX, NOTICE_MS, between, case, cause, count};
+use self::kills::unless_spared;
 use self::ledger::Column;
 pub(super) use self::ledger::Ledger;
 use self::results::Evidence;
@@ -87,7 +89,6 @@ impl Judge<'_> {
         } = expectations;
         let unread =
             |name: String| move |error: Error| ProgramCheck::not_judged(name, format!("the lab cannot read: {error}"));
-        let has_fault = |description| self.faults.iter().any(|fault| fault.description.starts_with(description));
         let is_at_work = |fault: &Fault| self.first_progress_ms.is_some_and(|ms| ms <= fault.start_ms);
         let is_kill = |fault: &Fault| fault.description.starts_with(KILL);
         let has_met_fault = self.faults.iter().any(|fault| is_at_work(fault) && !is_kill(fault));
@@ -95,8 +96,7 @@ impl Judge<'_> {
         let without_loss = |stream: &str, column: &Column| {
             if self.is_random { self.without_lost_reply(stream, column) } else { without_fault }
         };
-        let without_kill =
-            (!has_fault(KILL)).then_some("the program was never killed; it must use a stream early, or raise --for");
+        let kills = self.cluster.network.writes.lock().kills();
         // A worker that has died leaves nothing pending, and repeats no work.
         let abandoned = self.abandoned.as_ref().map(|(stream, group)| {
             format!(
@@ -104,7 +104,7 @@ impl Judge<'_> {
                  error. If it only waits, raise --grace"
             )
         });
-        let without_worker = without_kill.or(abandoned.as_deref());
+        let unless_idle_or_spared = |check| unless_spared(unless_untested(check, abandoned.as_deref()), &kills);
         let mut checks = Vec::new();
         for values in unique {
             let column = self.ledger.complete(self.cluster, self.client, values).await;
@@ -126,24 +126,24 @@ impl Judge<'_> {
         }
         for expected in exactly_once {
             let check = self.evidence(expected).await.map(|it| results::check(expected, &it, self.faults));
-            checks.push(unless_untested(check.unwrap_or_else(unread(results::name(expected))), without_kill));
+            checks.push(unless_spared(check.unwrap_or_else(unread(results::name(expected))), &kills));
             for keys in in_order.iter().filter(|keys| keys.stream == expected.input.stream) {
                 let check = self.in_order(keys, expected).await.unwrap_or_else(unread(order::name(keys)));
-                checks.push(unless_untested(check, without_kill));
+                checks.push(unless_spared(check, &kills));
             }
         }
-        if let Some(allowed) = *max_dead_letters {
-            let check =
-                dead_letters::check(allowed, self.client, &self.groups, self.faults, self.cluster.now_ms()).await;
-            let check = check.unwrap_or_else(unread(dead_letters::name(allowed)));
+        let allowed = max_dead_letters.unwrap_or(0);
+        let dead = dead_letters::check(allowed, self.client, &self.groups, self.faults, self.cluster.now_ms()).await;
+        if max_dead_letters.is_some() {
+            let check = dead.unwrap_or_else(unread(dead_letters::name(allowed)));
             checks.push(unless_untested(check, without_fault.or(abandoned.as_deref())));
+        } else {
+            // The absence of dead letters alone must not let a program pass.
+            checks.extend(dead.ok().filter(|check| check.result == Judgement::Failed));
         }
         if *nothing_pending {
             let name = "--nothing-pending".to_owned();
-            checks.push(unless_untested(
-                self.nothing_pending(name.clone()).await.unwrap_or_else(unread(name)),
-                without_worker,
-            ));
+            checks.push(unless_idle_or_spared(self.nothing_pending(name.clone()).await.unwrap_or_else(unread(name))));
         }
         if let Some(limit) = *max_pause {
             let is_early = self.outage_ms.is_some_and(|ms| self.end_ms < ms + limit.as_millis() as u64);
@@ -155,7 +155,7 @@ impl Judge<'_> {
         }
         checks.extend(must_exit.then(|| self.must_exit()));
         if let Some(command) = verify {
-            checks.push(unless_untested(self.verify(command).await, without_worker));
+            checks.push(unless_idle_or_spared(self.verify(command).await));
         }
         checks
     }
@@ -168,7 +168,7 @@ impl Judge<'_> {
         else {
             return Some("nothing was appended while replies were lost; append more often, or raise --for");
         };
-        if !self.cluster.network.lost_appends.contains(stream) {
+        if !self.cluster.network.writes.lock().has_lost_append(stream) {
             return Some("no reply to an append was lost; append more often, or raise --for");
         }
         let has_stopped = column.entries.iter().all(|entry| entry.at_ms < first.end);
@@ -278,10 +278,11 @@ impl Judge<'_> {
         Ok(ProgramCheck::judged(name, count(self.groups.len(), "group", "groups"), finding))
     }
 
-    /// Whether the other nodes have served for longer than `limit` while node 1 was frozen, if the run was to show that.
+    /// Whether the other nodes have served for longer than `limit` while one was frozen, if the run was to show that.
     fn has_served_in_outage(&self, limit: Duration) -> bool {
         let Some(outage_ms) = self.outage_ms else { return true };
-        let mut freezes = self.faults.iter().filter(|it| outage_ms <= it.start_ms && it.description == "freeze node 1");
+        let mut freezes =
+            self.faults.iter().filter(|it| outage_ms <= it.start_ms && it.description.starts_with("freeze node"));
         freezes.any(|freeze| {
             let shared_ms = |it: &Period| it.end_ms.saturating_sub(it.start_ms.max(freeze.start_ms));
             self.serving.iter().any(|it| it.start_ms < freeze.end_ms && limit.as_millis() < shared_ms(it).into())

@@ -144,7 +144,7 @@ fn describe(fate: Fate, has_leases: bool, streams: &str) -> (String, &'static st
     match fate {
         Fate::Acknowledged => (
             format!("acknowledged or skipped without a result in {streams}"),
-            "Acknowledge only after the result is stored. Use neither NOACK nor a group at $.",
+            "Acknowledge an entry, or mark it as done, only after its result is stored. Use neither NOACK nor a group at $.",
         ),
         Fate::Pending => ("never finished".to_owned(), pending_advice(has_leases)),
         Fate::Undelivered => (

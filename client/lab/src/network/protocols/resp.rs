@@ -1,0 +1,134 @@
+//! The Redis protocol, versions 2 and 3.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use super::write::{Write, key_pattern};
+use super::{Message, Protocol, Sent, find};
+
+/// Reads and claims are absent: a kill before the handler's first write also follows the delivery.
+const STREAM_WRITES: [&str; 4] = ["XACK", "XACKDEL", "XDEL", "XDELEX"];
+/// The commands with which a handler stores a result or a mark. The Redis key is their first argument.
+const VALUE_WRITES: &str = "APPEND BITFIELD BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN COPY DECR DECRBY DEL DELEX GETDEL \
+    GETSET HDEL HGETDEL HINCRBY HINCRBYFLOAT HMSET HSET HSETEX HSETNX INCR INCRBY INCRBYFLOAT LINSERT LMOVE LPOP LPUSH LPUSHX LREM \
+    LSET MSET MSETNX PSETEX RENAME RENAMENX RPOP RPOPLPUSH RPUSH RPUSHX SADD SET SETBIT SETEX SETNX SETRANGE SMOVE SPOP SREM UNLINK \
+    ZADD ZINCRBY ZPOPMAX ZPOPMIN ZREM";
+/// A client that has switched replies off would let the list of its requests grow.
+const UNANSWERED_MAX: usize = 100_000;
+/// The number of its Redis keys that describe a script.
+const SCRIPT_KEYS_MAX: usize = 2;
+/// Of a longer argument only the beginning is kept, because it is no name.
+const NAME_BYTES_MAX: usize = 1_024;
+
+#[derive(Default)]
+pub(super) struct Resp {
+    unanswered: VecDeque<Request>,
+    /// The writes since MULTI.
+    transaction: Option<Vec<Write>>,
+}
+
+struct Request {
+    write: Option<Sent>,
+    /// A script may return null after it has written. Other commands say so that they have done nothing.
+    is_script: bool,
+}
+
+impl Protocol for Resp {
+    fn request(&mut self, data: &[u8]) -> Option<Message> {
+        let (bytes, words) = command(data)?;
+        let Some((name, arguments)) = words.split_first() else { return Some(Message { bytes, write: None }) };
+        let name = name.to_ascii_uppercase();
+        let is_script = matches!(&*name, "EVAL" | "EVALSHA" | "FCALL");
+        let mut write = if is_script { script(&name, arguments) } else { plain_write(&name, arguments) };
+        match (&*name, &mut self.transaction) {
+            ("MULTI", None) => self.transaction = Some(Vec::new()),
+            ("EXEC", Some(_)) => write = self.transaction.take().and_then(|writes| Write::atomic("MULTI", writes)),
+            ("DISCARD" | "RESET", _) => self.transaction = None,
+            (_, Some(writes)) => writes.extend(write.take()),
+            (_, None) => {}
+        }
+        let write = write.map(Sent::now);
+        // In version 3, these get pushed messages instead of a reply.
+        if !name.ends_with("SUBSCRIBE") && self.unanswered.len() < UNANSWERED_MAX {
+            self.unanswered.push_back(Request { write: write.clone(), is_script });
+        }
+        Some(Message { bytes, write })
+    }
+
+    fn reply(&mut self, data: &[u8]) -> Option<Message> {
+        let bytes = value_bytes(data)?;
+        let request = if data.starts_with(b">") { None } else { self.unanswered.pop_front() };
+        let is_error = matches!(data, [b'-' | b'!', ..]);
+        let is_null = matches!(data, [b'_', ..] | [b'$' | b'*', b'-', ..]);
+        let confirmed = request.filter(|request| !is_error && (request.is_script || !is_null));
+        Some(Message { bytes, write: confirmed.and_then(|request| request.write) })
+    }
+}
+
+fn plain_write(name: &str, arguments: &[Cow<'_, str>]) -> Option<Write> {
+    match (name, arguments) {
+        ("XADD", [stream, ..]) => Some(Write::append(name, stream)),
+        ("XSCHEDULE", [action, stream, ..]) if action.eq_ignore_ascii_case("ADD") => Some(Write::append(name, stream)),
+        (_, [stream, ..]) if STREAM_WRITES.contains(&name) => Some(Write::to_stream(name, stream)),
+        (_, [key, ..]) if VALUE_WRITES.split(' ').any(|write| write == name) => Some(Write::to_value(name, key)),
+        _ => None,
+    }
+}
+
+/// Only the node knows what a script does, so each one counts as a write that may append to any stream among its arguments.
+fn script(name: &str, arguments: &[Cow<'_, str>]) -> Option<Write> {
+    let [script, key_count, rest @ ..] = arguments else { return None };
+    let mut words = vec![name.to_owned()];
+    match name {
+        "EVALSHA" => words.push(script.chars().take(8).collect()),
+        "FCALL" => words.push(script.to_string()),
+        _ => {}
+    }
+    let key_count = key_count.parse::<usize>().ok()?.min(SCRIPT_KEYS_MAX);
+    words.extend(rest.iter().take(key_count).map(|key| key_pattern(key)));
+    Some(Write { kind: words.join(" "), appends_to: rest.iter().map(Cow::to_string).collect() })
+}
+
+/// The length of the first command, and its words.
+fn command(data: &[u8]) -> Option<(usize, Vec<Cow<'_, str>>)> {
+    let (first, mut rest) = line(data)?;
+    let mut words = Vec::new();
+    if let Some(count) = first.strip_prefix(b"*") {
+        for _ in 0..number(count)? {
+            let (header, body) = line(rest)?;
+            let length = number(header.strip_prefix(b"$")?)?;
+            rest = body.get(length..)?.get(2..)?;
+            words.push(&body[..length.min(NAME_BYTES_MAX)]);
+        }
+    } else {
+        words.extend(first.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()));
+    }
+    Some((data.len() - rest.len(), words.into_iter().map(String::from_utf8_lossy).collect()))
+}
+
+/// The length of the first value, with all that it contains.
+fn value_bytes(data: &[u8]) -> Option<usize> {
+    let (mut rest, mut values_left) = (data, 1_usize);
+    while 0 < values_left {
+        let (header, body) = line(rest)?;
+        (rest, values_left) = (body, values_left - 1);
+        let (marker, length) = header.split_first()?;
+        match (marker, number(length)) {
+            (b'$' | b'=' | b'!', Some(length)) => rest = body.get(length..)?.get(2..)?,
+            (b'*' | b'~' | b'>', Some(items)) => values_left = values_left.checked_add(items)?,
+            (b'%', Some(pairs)) => values_left = values_left.checked_add(pairs.checked_mul(2)?)?,
+            _ => {}
+        }
+    }
+    Some(data.len() - rest.len())
+}
+
+/// The first line without its end, and the rest.
+fn line(data: &[u8]) -> Option<(&[u8], &[u8])> {
+    let end = find(data, b"\n")?;
+    Some((data[..end].trim_ascii_end(), &data[end + 1..]))
+}
+
+fn number(digits: &[u8]) -> Option<usize> {
+    str::from_utf8(digits).ok()?.parse().ok()
+}

@@ -1,0 +1,279 @@
+//! What the proxies know about the writes of the user's program, and the choice of those at which it is killed.
+//!
+//! A program can be killed at two moments of each kind of write: before the cluster gets the request, and after the cluster has applied
+//! it. A proxy holds the request or the reply back until the kill, so the moment does not depend on the speed of anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::protocols::{Sent, Write};
+
+/// Further kinds are ignored. Only ids that are not recognised as such make so many.
+const KINDS_MAX: usize = 10_000;
+/// A write that one process makes this often belongs to its work, and not to its start.
+const REGULAR_MIN: u64 = 5;
+/// Each kill at a moment delays the next one there by this time. So all moments get their turn, and slow handlers get to their writes.
+const DELAY_PER_KILL: Duration = Duration::from_secs(2);
+/// Until this time, the first write of each kind is spared, because it may only repeat what an earlier process has done.
+const RECOVERY: Duration = Duration::from_secs(3);
+/// A client may have stopped waiting for a later reply, so holding that would not hold the client.
+const REPLY_TIME_MAX: Duration = Duration::from_secs(1);
+/// A node is in use if it got a write at most this long before the program's last one.
+const IN_USE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Side {
+    /// The program has sent the write, and the cluster does not get it.
+    Before,
+    /// The cluster has applied the write, and the program does not get the reply.
+    After,
+}
+
+/// A moment at which the program can be killed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment {
+    side: Side,
+    kind: String,
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.side {
+            Side::Before => write!(f, "before {}", self.kind),
+            Side::After => write!(f, "after {}", self.kind),
+        }
+    }
+}
+
+/// How often the program was killed at one kind of its writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Kills {
+    /// For example "SET seen:*".
+    pub write: String,
+    /// The kills just before the cluster got the write.
+    pub before: u32,
+    /// The kills after the cluster had applied it, and before the program got the reply.
+    pub after: u32,
+}
+
+/// The counts of one kind of write.
+#[derive(Default)]
+struct Counts {
+    /// By the present process of the program.
+    confirmed: u64,
+    is_regular: bool,
+    kills_before: u32,
+    kills_after: u32,
+    /// The watched streams to which it may append, each with whether the reply to such a write was lost.
+    has_lost_reply: BTreeMap<String, bool>,
+}
+
+#[derive(Default)]
+pub(crate) struct Writes {
+    /// Names with this prefix belong to the lab's own clients. `None` until there is a program.
+    own_prefix: Option<&'static str>,
+    /// The streams in which a repeated append is a mistake.
+    watched: BTreeSet<String>,
+    kinds: BTreeMap<String, Counts>,
+    /// By the number of the node.
+    last_write: BTreeMap<usize, Instant>,
+    /// The number of restarts of the program.
+    process: u64,
+    /// The first confirmed write of the present process.
+    working_since: Option<Instant>,
+    /// For how long the present process may work before a write is held. `None` if it is not to be killed.
+    delay: Option<Duration>,
+    held: BTreeSet<Moment>,
+}
+
+impl Writes {
+    /// Makes the proxies read the connections that begin from now on.
+    pub(crate) fn watch(&mut self, own_prefix: &'static str, streams: impl IntoIterator<Item = String>) {
+        self.own_prefix = Some(own_prefix);
+        self.watched = streams.into_iter().collect();
+    }
+
+    /// The process to which a new connection belongs. `None` if connections are not read.
+    pub(super) fn process(&self) -> Option<u64> {
+        self.own_prefix.map(|_| self.process)
+    }
+
+    pub(super) fn watches_appends(&self) -> bool {
+        !self.watched.is_empty()
+    }
+
+    pub(super) fn is_watched_append(&self, write: &Write) -> bool {
+        write.appends_to.iter().any(|stream| self.watched.contains(stream))
+    }
+
+    /// False for the lab's own writes, and for delayed ones of a process that was killed.
+    pub(super) fn is_of_program(&self, process: u64, write: &Write) -> bool {
+        process == self.process && self.own_prefix.is_some_and(|prefix| !write.kind.contains(prefix))
+    }
+
+    /// Notes a write whose reply has reached the proxy of `node`.
+    pub(super) fn confirm(&mut self, write: &Write, node: usize, is_reply_lost: bool) {
+        let now = Instant::now();
+        self.last_write.insert(node, now);
+        self.working_since.get_or_insert(now);
+        if KINDS_MAX <= self.kinds.len() && !self.kinds.contains_key(&write.kind) {
+            return;
+        }
+        let counts = self.kinds.entry(write.kind.clone()).or_default();
+        counts.confirmed += 1;
+        counts.is_regular |= REGULAR_MIN <= counts.confirmed;
+        for stream in write.appends_to.iter().filter(|stream| self.watched.contains(*stream)) {
+            *counts.has_lost_reply.entry(stream.clone()).or_default() |= is_reply_lost;
+        }
+    }
+
+    /// Whether the proxy must hold this request or reply back, because the program is to be killed there.
+    pub(super) fn hold(&mut self, side: Side, sent: &Sent) -> bool {
+        let (Some(delay), Some(since)) = (self.delay, self.working_since) else { return false };
+        let (confirmed, kills) = match (self.kinds.get(&sent.write.kind), side) {
+            (Some(counts), Side::Before) => (counts.confirmed, counts.kills_before),
+            (Some(counts), Side::After) => (counts.confirmed, counts.kills_after),
+            // It may be the only one of its kind.
+            (None, _) => return false,
+        };
+        let has_recovered = 0 < confirmed || RECOVERY <= since.elapsed();
+        let is_due = delay + DELAY_PER_KILL * kills <= since.elapsed();
+        let is_awaited = sent.at.elapsed() <= REPLY_TIME_MAX;
+        has_recovered && is_due && is_awaited && self.held.insert(Moment { side, kind: sent.write.kind.clone() })
+    }
+
+    /// Lets the proxies hold writes once the present process has worked for `delay`.
+    pub(crate) fn begin_holding(&mut self, delay: Duration) {
+        self.delay = Some(delay);
+    }
+
+    /// Lets no further write be held, and returns the moments at which the program waits.
+    pub(crate) fn end_holding(&mut self) -> BTreeSet<Moment> {
+        self.delay = None;
+        self.held.clone()
+    }
+
+    pub(crate) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Counts a kill at each moment that is held. The next connections belong to a new process.
+    pub(crate) fn note_kill(&mut self) {
+        for Moment { side, kind } in std::mem::take(&mut self.held) {
+            let counts = self.kinds.entry(kind).or_default();
+            match side {
+                Side::Before => counts.kills_before += 1,
+                Side::After => counts.kills_after += 1,
+            }
+        }
+        self.kinds.values_mut().for_each(|counts| counts.confirmed = 0);
+        self.process += 1;
+        self.working_since = None;
+    }
+
+    /// The kills at each write that the program makes regularly.
+    pub(crate) fn kills(&self) -> Vec<Kills> {
+        let regular = self.kinds.iter().filter(|(_, counts)| counts.is_regular);
+        regular
+            .map(|(kind, it)| Kills { write: kind.clone(), before: it.kills_before, after: it.kills_after })
+            .collect()
+    }
+
+    /// Whether further kills would only repeat earlier ones. A second kill at any moment shows that a process has worked for
+    /// [`DELAY_PER_KILL`] without a new kind of write.
+    pub(crate) fn are_all_tested(&self) -> bool {
+        let is_tested = |it: &Counts| 0 < it.kills_before && 0 < it.kills_after;
+        let has_repetition = self.kinds.values().any(|it| 1 < it.kills_before || 1 < it.kills_after);
+        has_repetition && self.kinds.values().filter(|it| it.is_regular).all(is_tested)
+    }
+
+    /// Whether an append to this stream has lost its reply. A script may name the stream only to read it, so each regular kind of write
+    /// that may append must have lost one.
+    pub(crate) fn has_lost_append(&self, stream: &str) -> bool {
+        let appends = || self.kinds.values().filter_map(|it| Some((it.is_regular, *it.has_lost_reply.get(stream)?)));
+        appends().any(|(_, is_lost)| is_lost) && appends().all(|(is_regular, is_lost)| is_lost || !is_regular)
+    }
+
+    /// The first of the nodes that got the program's latest writes. That is node 1 if a part of the program knows only `REDIS_URL`.
+    pub(crate) fn node_in_use(&self) -> Option<usize> {
+        let latest = *self.last_write.values().max()?;
+        self.last_write.iter().find(|(_, at)| latest <= **at + IN_USE).map(|(node, _)| *node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    fn sent(kind: &str) -> Sent {
+        Sent { write: Write { kind: kind.to_owned(), appends_to: vec!["orders".to_owned()] }, at: Instant::now() }
+    }
+
+    fn work(writes: &mut Writes, kind: &str, node: usize) {
+        (0..REGULAR_MIN).for_each(|_| writes.confirm(&sent(kind).write, node, false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_moment_without_a_kill_comes_before_a_repetition() {
+        let mut writes = Writes::default();
+        writes.begin_holding(Duration::ZERO);
+        work(&mut writes, "SET", 1);
+        assert!(writes.hold(Side::Before, &sent("SET")));
+        writes.note_kill();
+        work(&mut writes, "XADD", 1);
+        assert!(!writes.hold(Side::After, &sent("SET")), "the first one may be a repetition");
+        work(&mut writes, "SET", 1);
+        assert!(!writes.hold(Side::Before, &sent("SET")));
+        let old = sent("XADD");
+        assert!(writes.hold(Side::After, &sent("SET")));
+        advance(DELAY_PER_KILL).await;
+        assert!(writes.hold(Side::Before, &sent("SET")));
+        assert!(!writes.hold(Side::After, &old), "its client may have left");
+        writes.note_kill();
+        let kills = |write: &str, before, after| Kills { write: write.to_owned(), before, after };
+        assert_eq!(writes.kills(), [kills("SET", 2, 1), kills("XADD", 0, 0)]);
+        assert!(!writes.are_all_tested());
+        work(&mut writes, "XADD", 1);
+        assert!(writes.hold(Side::Before, &sent("XADD")) && writes.hold(Side::After, &sent("XADD")));
+        writes.note_kill();
+        assert!(writes.are_all_tested());
+    }
+
+    #[test]
+    fn a_write_at_each_start_is_not_regular() {
+        let mut writes = Writes::default();
+        for _ in 0..2 * REGULAR_MIN {
+            writes.confirm(&sent("SET").write, 1, false);
+            writes.note_kill();
+        }
+        assert_eq!(writes.kills(), []);
+    }
+
+    #[test]
+    fn the_lost_reply_to_one_script_says_nothing_about_another() {
+        let mut writes = Writes::default();
+        writes.watch("lab:", ["orders".to_owned()]);
+        assert!(!writes.has_lost_append("orders"));
+        work(&mut writes, "producer", 1);
+        writes.confirm(&sent("worker").write, 1, true);
+        assert!(!writes.has_lost_append("orders"));
+        writes.confirm(&sent("producer").write, 1, true);
+        assert!(writes.has_lost_append("orders"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_the_program_has_left_is_not_in_use() {
+        let mut writes = Writes::default();
+        work(&mut writes, "XADD", 1);
+        advance(2 * IN_USE).await;
+        work(&mut writes, "XADD", 2);
+        work(&mut writes, "XACK", 3);
+        assert_eq!(writes.node_in_use(), Some(2));
+    }
+}
