@@ -1,12 +1,13 @@
-"""Whether the documented command finds the mistakes of client/examples/chaos and shops/, and blames no correct program.
+"""Whether the documented command finds the mistakes of the example, shops/ and applications/, and blames no correct program.
 
-A language model wrote the programs in shops/ from a description of the shop, without sight of the checks.
+Language models wrote the programs in shops/ and applications/ without sight of the lab's code.
 """
 
 import json
 import os
 import sys
 import tempfile
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -17,8 +18,38 @@ from launcher import start
 ROOT = Path(__file__).parents[3]
 EXAMPLE = ROOT / "client/examples/chaos"
 SHOPS = Path(__file__).with_name("shops")
-CHECKS = ["--unique-field", "orders", "order", "--no-gaps", "orders", "order", "--exactly-once", "orders", "order", "invoices"]
-CHECKS += ["--in-order", "orders", "customer", "--max-dead-letters", "0", "--nothing-pending", "--max-pause", "10s"]
+APPLICATIONS = Path(__file__).with_name("applications")
+VERDICTS = {0: "passed", 2: "not judged", 4: "failed"}
+
+
+def checks(stream, field, *results, ordered_by=None):
+    """The options of the guide, for a program whose entries each get one result in each stream of `results`."""
+    options = ["--unique-field", stream, field, "--no-gaps", stream, field, "--max-dead-letters=0", "--nothing-pending"]
+    for name in results:
+        options += ["--exactly-once", stream, field, name]
+    if ordered_by:
+        options += ["--in-order", stream, ordered_by]
+    return [*options, "--max-pause=10s"]
+
+
+SHOP_CHECKS = checks("orders", "order", "invoices", ordered_by="customer")
+APPLICATION_CHECKS = {
+    "broken_bank_ledger": checks("transfers", "transfer", "postings", ordered_by="account"),
+    "broken_click_enrichment": checks("clicks", "click", "visits"),
+    "broken_concert_tickets": checks("sales", "sale", "tickets"),
+    "broken_fraud_screening": checks("payments", "payment", "decisions"),
+    "broken_insurance_claims": checks("claims", "claim", "payouts", "letters"),
+    "broken_loyalty_points": checks("purchases", "purchase", "credits"),
+    "broken_meter_readings": checks("readings", "reading", "charges"),
+    "broken_parcel_labels": checks("parcels", "parcel", "labels"),
+    "broken_photo_thumbnails": checks("photos", "photo", "thumbnails"),
+    "broken_scooter_rides": checks("rides", "ride", "fares"),
+    "correct_hotel_bookings": checks("bookings", "booking", "confirmations"),
+    "correct_patient_reminders": checks("appointments", "appointment", "emails", "texts"),
+    "correct_payroll": checks("timesheets", "timesheet", "payslips"),
+    "correct_warehouse": checks("orders", "order", "picks", "movements", "audit", ordered_by="product"),
+    "correct_weather_stations": checks("samples", "sample", "calibrated", ordered_by="station"),
+}
 FOUND_BY = {
     "no-key": "--unique-field",
     "acknowledges-first": "--exactly-once",
@@ -39,7 +70,7 @@ def failed_checks(report):
 
 def judge(name, seed, *arguments):
     """The exit code of the documented command, and its findings."""
-    options = [f"--seed={seed}", "--for=60s", "--grace=30s", *CHECKS]
+    options = [f"--seed={seed}", "--for=60s", "--grace=30s"]
     with tempfile.TemporaryDirectory() as folder:
         done = dev.run(Path(folder), "dev", "chaos", *options, *arguments, PYTHONPATH=str(ROOT / "client/python/src"))
     found = failed_checks(json.loads(done.stdout)) if done.stdout else {}
@@ -49,7 +80,7 @@ def judge(name, seed, *arguments):
 
 
 def is_right(variant, seed):
-    code, found = judge(variant or "correct", seed, "--must-exit", "--", *program(variant))
+    code, found = judge(variant or "correct", seed, *SHOP_CHECKS, "--must-exit", "--", *program(variant))
     return code == 4 and FOUND_BY[variant] in found if variant else code == 0
 
 
@@ -64,19 +95,36 @@ class Mistakes(Case):
             with self.subTest(variant):
                 self.assertGreaterEqual(sum(right), least)
 
-    def judge_shops(self, seed):
-        """Returns the exit codes of the correct shops, after a check that nine of the ten broken ones are found."""
-        broken, correct = sorted(SHOPS.glob("broken_*.py")), sorted(SHOPS.glob("correct_*.py"))
+    def judge_all(self, programs, seeds):
+        """Returns the verdicts on the correct programs, after a check that nine in ten runs of the broken ones have failed."""
+        runs = [(path, seed) for seed in seeds for path in programs]
+
+        def verdict(run):
+            path, seed = run
+            code, _ = judge(path.stem, seed, *programs[path], "--", sys.executable, path)
+            return VERDICTS.get(code, f"exit code {code}")
+
+        broken, correct = Counter(), Counter()
         with ThreadPoolExecutor(os.cpu_count()) as pool:
-            codes = list(pool.map(lambda shop: judge(shop.stem, seed, "--", sys.executable, shop)[0], broken + correct))
-        self.assertGreaterEqual(codes[: len(broken)].count(4), 9)
-        return codes[len(broken) :]
+            for (path, _), result in zip(runs, pool.map(verdict, runs), strict=True):
+                (broken if path.stem.startswith("broken_") else correct)[result] += 1
+        print(f"broken programs: {dict(broken)}; correct programs: {dict(correct)}", flush=True)
+        self.assertGreaterEqual(broken["failed"], broken.total() * 9 // 10)
+        return set(correct)
+
+    def judge_shops(self, seed):
+        shops = sorted([*SHOPS.glob("broken_*.py"), *SHOPS.glob("correct_*.py")])
+        return self.judge_all(dict.fromkeys(shops, SHOP_CHECKS), [seed])
+
+    def test_applications_are_judged_rightly(self):
+        programs = {APPLICATIONS / f"{name}.py": options for name, options in APPLICATION_CHECKS.items()}
+        self.assertEqual(self.judge_all(programs, seeds=[1, 2, 3]), {"passed"})
 
     def test_other_shops_are_judged_rightly(self):
-        self.assertEqual(self.judge_shops(seed=1), [0] * 5)
+        self.assertEqual(self.judge_shops(seed=1), {"passed"})
 
     def test_other_shops_are_judged_rightly_while_all_cores_are_busy(self):
         for core in range(os.cpu_count()):
             spin = "import signal; signal.alarm(3600)\nwhile True: pass"
             start(self.stack, [sys.executable, "-c", spin], self.folder / f"busy-{core}.log")
-        self.assertLessEqual(set(self.judge_shops(seed=2)), {0, 2})
+        self.assertLessEqual(self.judge_shops(seed=2), {"passed", "not judged"})

@@ -15,7 +15,7 @@ Usage: node/interop/lab/run.sh [--planted-bugs | --mistakes] [-k TEXT]
 Tests the clusters, faults and chaos runs of docs/guide/chaos.md on loopback.
 
   --planted-bugs  instead shows that each check of `dev chaos` fails with a planted bug
-  --mistakes      instead counts how often it finds the mistakes of client/examples/chaos and shops/; 80 minutes on two cores
+  --mistakes      instead counts how often it finds the mistakes of the example, shops/ and applications/; about two hours on two cores
   -k TEXT         runs only the tests whose names contain this text
 
 Needs Linux, Python 3.11 and cargo. Installs redis-py into the user's cache folder, and builds a node with planted bugs.

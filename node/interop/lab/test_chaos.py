@@ -69,7 +69,9 @@ class Chaos(Case):
 
     def test_report_has_the_figures_of_the_program(self):
         done = self.chaos("", "--for=5m", "--", sys.executable, Path(__file__).with_name("known_program.py"))
-        program = self.report(done, 0)["program"]
+        program = self.report(done, 4)["program"]
+        # No option allows its dead letters.
+        self.assertEqual([(check["name"], check["result"]) for check in program["checks"]], [("--max-dead-letters 0", "failed")])
         self.assertIn("the program has finished", done.stderr)
         keys = ("stream", "group", "pending", "lag", "repeated_deliveries", "dead_letters")
         groups = [tuple(group[key] for key in keys) for group in program["groups"]]

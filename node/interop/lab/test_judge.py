@@ -12,17 +12,41 @@ from support import wait_for
 LOST_REPLIES = '[[step]]\nat = "3s"\ndo = "lose-replies"\nfor = "1s"\n'
 # The program is still at work when the faults end.
 ENDLESS = {"SHOP_SECONDS": "3600"}
-# Only a kill between the line and the acknowledgement repeats the line.
+# Only a kill between the line and the acknowledgement repeats the line. The work is slow, so the kill must wait for it.
 WRITES_FILE = f"""
-import sys
+import sys, time
 sys.path.insert(0, {str(EXAMPLE)!r})
 from orders import Shop
 class WritesFile(Shop):
     def bill(self, entry_id, order):
+        time.sleep(0.5)
         with open("billed", "a") as file:
             print(order, file=file)
         self.call("XACK", "orders", "billing", entry_id)
 WritesFile().run()
+"""
+MARKS_FIRST = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+class MarksFirst(Shop):
+    def bill(self, entry_id, order):
+        if self.call("SET", f"seen:{{entry_id}}", 1, "NX"):
+            return super().bill(entry_id, order)
+        self.call("XACK", "orders", "billing", entry_id)
+MarksFirst().run()
+"""
+# It has no timeout, and never uses node 1.
+WAITS_FOREVER = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Redis, Shop
+class WaitsForever(Shop):
+    def addresses(self):
+        return super().addresses()[1:]
+    def connect(self):
+        return Redis.from_url(f"redis://{{next(self.nodes)}}", socket_timeout=None, protocol=2, decode_responses=True)
+WaitsForever().run()
 """
 # Like a worker whose thread has died: the orders go on, and nothing is pending.
 STOPS_WORKING = f"""
@@ -106,10 +130,11 @@ class Judge(Case):
     def test_a_correct_program_passes_although_it_is_stopped_at_work(self):
         checks = ["--unique-field", "orders", "order", "--exactly-once", "orders", "order", "invoices", "--nothing-pending"]
         verify = 'test -n "$REDIS_URL"'
-        done = self.chaos(LOST_REPLIES, "--for=15s", "--grace=5s", *checks, "--verify", verify, "--", *program(None), **ENDLESS)
+        done = self.chaos(LOST_REPLIES, "--for=30s", "--grace=5s", *checks, "--verify", verify, "--", *program(None), **ENDLESS)
         report = self.report(done, 0, "passed")
         self.assertEqual([check["result"] for check in report["program"]["checks"]], ["passed"] * 4)
-        self.assertTrue(any(fault["description"].startswith("kill the program") for fault in report["faults"]))
+        self.assertIn("before and after each write", report["program"]["checks"][1]["counted"])
+        self.assertEqual([kills["write"] for kills in report["kills"]], ["XACK orders", "XADD invoices", "XADD orders"])
 
     def test_a_duplicate_names_its_entries_and_the_lost_reply(self):
         # Only an append whose reply is lost becomes a duplicate, so the loss is repeated.
@@ -126,6 +151,22 @@ class Judge(Case):
         self.assertIn("acknowledged or skipped without a result", finding["problem"])
         self.assertIn("kill the program", finding["cases"][0]["fault"])
 
+    def test_a_kill_finds_a_mark_before_the_work(self):
+        checks = ["--exactly-once", "orders", "order", "invoices"]
+        done = self.chaos("", "--for=30s", "--grace=1s", *checks, "--", sys.executable, "-c", MARKS_FIRST, **ENDLESS)
+        report = self.report(done, 4, "failed")
+        self.assertIn("skipped without a result", failed_checks(report)["--exactly-once"]["problem"])
+        self.assertIn("kill the program after SET seen:*", [fault["description"] for fault in report["faults"]])
+
+    def test_a_program_that_was_not_killed_at_each_write_does_not_pass(self):
+        done = self.chaos("", "--for=1s", "--grace=8s", "--nothing-pending", "--", *program(None), **ENDLESS)
+        self.assertIn("was never killed", self.report(done, 2, "not_judged")["program"]["checks"][0]["counted"])
+
+    def test_a_missing_timeout_is_found_at_any_node(self):
+        options = ["--seed=1", "--for=16s", "--grace=1s", "--max-pause=6s"]
+        done = self.dev("chaos", *options, "--", sys.executable, "-c", WAITS_FOREVER, **ENDLESS)
+        self.assertEqual(failed_checks(self.report(done, 4, "failed"))["--max-pause"]["cases"][0]["fault"], "freeze node 2")
+
     def test_lost_requests_find_a_producer_that_drops_orders(self):
         options = ["--seed=1", "--for=16s", "--grace=3s", "--no-gaps", "orders", "order"]
         done = self.dev("chaos", *options, "--", sys.executable, "-c", DROPS_ORDERS)
@@ -141,7 +182,7 @@ class Judge(Case):
         self.assertEqual({case["fault"] for case in found["--max-dead-letters"]["cases"]}, {None})
         self.assertRegex((self.folder / "timeline.html").read_text(), r"found a mistake \([1-9]\d* dead letters\)")
 
-    def test_a_result_that_overtakes_one_of_its_key_is_found(self):
+    def test_a_result_that_overtakes_one_of_its_customer_is_found(self):
         options = ["--for=12s", "--grace=3s", "--exactly-once", "orders", "order", "invoices", "--in-order", "orders", "customer"]
         done = self.chaos("", *options, "--", sys.executable, "-c", OVERTAKES, **ENDLESS)
         case = failed_checks(self.report(done, 4, "failed"))["--in-order"]["cases"][0]
@@ -167,7 +208,7 @@ class Judge(Case):
 
     def test_kills_reach_a_worker_in_its_own_process_group(self):
         script = ["sh", "-c", 'timeout 300 "$@" & echo $! >>pids; wait', "sh"]
-        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
+        done = self.chaos("", "--for=30s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
         self.report(done, 0, "passed")
         pids = (self.folder / "pids").read_text().split()
         self.assertGreater(len(pids), 1)
@@ -175,7 +216,7 @@ class Judge(Case):
 
     def test_kills_reach_a_worker_whose_parent_has_ended(self) -> None:
         script = ["sh", "-c", '(timeout 100 "$@" >/dev/null 2>&1 & echo $! >>pids); sleep 300', "sh"]
-        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
+        done = self.chaos("", "--for=30s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
         self.report(done, 0, "passed")
         pids = (self.folder / "pids").read_text().split()
         self.assertGreater(len(pids), 1)

@@ -46,20 +46,9 @@ class NodeLink:
                 time.sleep(shop.RETRY_PAUSE)
 
 
-class SentinelLink(NodeLink):
-    """Asks the Sentinels for the primary, and begins with another Sentinel after each error."""
-
-    def candidates(self):
-        sentinels = shop.addresses("MILLSTREAM_SENTINEL_ADDRESSES")
-        while True:
-            sentinel = redis.Sentinel(sentinels, sentinel_kwargs=client_options(1))
-            yield sentinel.master_for("mymaster", **client_options(self.timeout))
-            sentinels = sentinels[1:] + sentinels[:1]
-
-
-def create_group(client, start="0"):
+def create_group(client):
     try:
-        client.xgroup_create("orders", shop.GROUP, start, mkstream=True)
+        client.xgroup_create("orders", shop.GROUP, "0", mkstream=True)
     except redis.ResponseError as error:
         if "BUSYGROUP" not in str(error):
             raise
