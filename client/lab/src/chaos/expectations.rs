@@ -58,7 +58,7 @@ impl Expectations {
         if !self.unique.is_empty() || self.max_dead_letters.is_some() || self.kills_program() {
             losses.push(Fault::LoseReplies);
         }
-        if !self.no_gaps.is_empty() {
+        if !self.no_gaps.is_empty() || self.max_dead_letters.is_some() {
             losses.push(Fault::LoseRequests);
         }
         losses

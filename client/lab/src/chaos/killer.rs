@@ -10,14 +10,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
+use crate::network::writes::Side;
 use crate::program::Program;
 
 /// The descriptions of all kills begin with this.
 pub(super) const KILL: &str = "kill the program";
 /// Each process works for a random time up to this one, so that the kills meet different entries.
 const WORK_MAX: Duration = Duration::from_millis(500);
-/// The time for which the program still runs while a write is held. Its other threads can reach their writes, so that one kill tests
-/// several moments. And a program that does not wait for the reply shows what it does next.
+/// The time for which the program still runs while a request is held. One that does not wait for the reply shows what it does next.
 const HOLD: Duration = Duration::from_millis(150);
 
 pub(super) struct Killer<'a> {
@@ -44,11 +44,11 @@ impl Killer<'_> {
                 exit = program.wait() => Some(exit?),
                 () = self.until_held(end) => None,
             };
-            let moments = network.writes.lock().end_holding();
-            if exit.is_some() || moments.is_empty() {
+            let held = network.writes.lock().end_holding();
+            let Some(moment) = held.filter(|_| exit.is_none()) else {
                 network.release.notify_waiters();
                 return Ok(exit);
-            }
+            };
             let start_ms = self.cluster.now_ms();
             let exit = program.kill().await?;
             network.release.notify_waiters();
@@ -56,8 +56,7 @@ impl Killer<'_> {
                 return Ok(Some(exit));
             }
             network.writes.lock().note_kill();
-            let moments: Vec<_> = moments.iter().map(ToString::to_string).collect();
-            let description = format!("{KILL} {}", moments.join(" and "));
+            let description = format!("{KILL} {moment}");
             self.cluster.say(&description);
             *program = start()?;
             let end_ms = self.cluster.now_ms();
@@ -66,13 +65,16 @@ impl Killer<'_> {
         Ok(None)
     }
 
-    /// Returns when a write has been held for [`HOLD`], or at `end`.
+    /// Returns when the program is to be killed, or at `end`.
     async fn until_held(&self, end: Instant) {
         while Instant::now() < end {
-            if self.cluster.network.writes.lock().is_holding() {
-                return sleep(HOLD).await;
+            let side = self.cluster.network.writes.lock().held_side();
+            match side {
+                Some(Side::Before) => return sleep(HOLD).await,
+                // Other threads must not finish work that the write has already declared done.
+                Some(Side::After) => return,
+                None => sleep(POLL_INTERVAL / 4).await,
             }
-            sleep(POLL_INTERVAL).await;
         }
     }
 }

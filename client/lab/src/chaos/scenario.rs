@@ -169,7 +169,9 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, losses: &[Fa
         }
         let loss = losses.get(position % (FAULTS_PER_LOSS + losses.len()));
         let (faults, lasts) = if let Some(loss) = loss {
-            (vec![loss.clone()], LOSS)
+            // Clients retry for a while before they report an error, so one loss must last longer.
+            let is_long = *loss == Fault::LoseRequests && position < losses.len();
+            (vec![loss.clone()], if is_long { FAULT_MAX } else { LOSS })
         } else {
             if kinds.is_empty() {
                 kinds = all_kinds(&mut rng, nodes);
@@ -178,7 +180,7 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, losses: &[Fa
             (faults, rng.duration(Duration::from_millis(1_500), FAULT_MAX))
         };
         // The cluster needs no time to recover from a loss.
-        let needs = if loss.is_some() { LOSS - GAP_MIN } else { lasts };
+        let needs = if loss.is_some() { lasts - GAP_MIN } else { lasts };
         steps.extend(faults.into_iter().map(|fault| Step { at, fault, lasts: Some(lasts) }));
         at += needs + rng.duration(GAP_MIN, Duration::from_secs(3));
     }

@@ -257,6 +257,9 @@ impl Direction {
 async fn pass(part: &[u8], action: Action, output: &mut (impl AsyncWrite + Unpin), release: &Notify) -> io::Result<()> {
     match action {
         Action::Pass => return output.write_all(part).await,
+        Action::LeaveOut { first, last } => {
+            return output.write_all(&[&part[..first], &part[last + 1..]].concat()).await;
+        }
         Action::HoldAfter(bytes) => {
             let released = release.notified();
             output.write_all(&part[..bytes]).await?;

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 
-use super::protocols::{Reader, Service};
+use super::protocols::{Position, Reader, Service};
 use super::writes::{Side, Writes};
 
 /// What a fault has done to a part of the data.
@@ -22,6 +22,11 @@ pub(super) enum Action {
     Pass,
     /// It passes this many bytes, and nothing more until the program is killed.
     HoldAfter(usize),
+    /// It passes all but these bytes. Other calls on the connection go on until the program is killed.
+    LeaveOut {
+        first: usize,
+        last: usize,
+    },
     /// It closes the connection instead.
     Close,
 }
@@ -41,18 +46,22 @@ impl<'a> Tap<'a> {
 
     pub(super) fn request(&self, part: &[u8], passage: Passage) -> Action {
         if passage == Passage::Lost {
+            self.writes.lock().note_loss();
             return Action::Close;
         }
         let Some((process, reader)) = &self.reader else { return Action::Pass };
         let requests = reader.lock().requests(part);
         let mut writes = self.writes.lock();
-        for (last_byte, sent) in requests {
+        for (Position { last_byte, separable_from }, sent) in requests {
             if passage == Passage::Prompt
                 && writes.is_of_program(*process, &sent.write)
                 && writes.hold(Side::Before, &sent)
             {
-                // A node ignores a request that lacks its last byte.
-                return Action::HoldAfter(last_byte);
+                return match separable_from {
+                    Some(first) => Action::LeaveOut { first, last: last_byte },
+                    // A node ignores a request that lacks its last byte.
+                    None => Action::HoldAfter(last_byte),
+                };
             }
         }
         Action::Pass
@@ -71,14 +80,18 @@ impl<'a> Tap<'a> {
                 confirmed.iter().any(|(_, sent)| self.writes.lock().is_watched_append(&sent.write))
             }
         };
-        for (last_byte, sent) in confirmed {
+        for (Position { last_byte, .. }, sent) in confirmed {
             let mut writes = self.writes.lock();
             if passage == Passage::Prompt && writes.hold(Side::After, &sent) {
                 return Action::HoldAfter(last_byte);
             }
             writes.confirm(&sent.write, self.node, is_lost);
         }
-        if is_lost { Action::Close } else { Action::Pass }
+        if is_lost {
+            self.writes.lock().note_loss();
+            return Action::Close;
+        }
+        Action::Pass
     }
 }
 
@@ -114,7 +127,7 @@ mod tests {
         tap.reply(b":1\r\n:1\r\n", Passage::Prompt);
         writes.lock().begin_holding(Duration::ZERO);
         assert_eq!(tap.request(b"INCR a\n", Passage::Delayed), Action::Pass);
-        assert_eq!(tap.reply(b":2\r\n", Passage::Prompt), Action::HoldAfter(3));
         assert_eq!(tap.request(b"INCR lab:a\nINCR a\nPING\n", Passage::Prompt), Action::HoldAfter(17));
+        assert_eq!(tap.reply(b":2\r\n", Passage::Prompt), Action::Pass);
     }
 }

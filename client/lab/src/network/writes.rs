@@ -20,12 +20,14 @@ const REGULAR_MIN: u64 = 5;
 const DELAY_PER_KILL: Duration = Duration::from_secs(2);
 /// Until this time, the first write of each kind is spared, because it may only repeat what an earlier process has done.
 const RECOVERY: Duration = Duration::from_secs(3);
+/// After a lost request or reply, the program has this time to show how it handles the error. A kill could undo a wrong decision.
+const AFTER_LOSS: Duration = Duration::from_secs(2);
 /// A client may have stopped waiting for a later reply, so holding that would not hold the client.
 const REPLY_TIME_MAX: Duration = Duration::from_secs(1);
 /// A node is in use if it got a write at most this long before the program's last one.
 const IN_USE: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     /// The program has sent the write, and the cluster does not get it.
     Before,
@@ -34,7 +36,7 @@ pub(crate) enum Side {
 }
 
 /// A moment at which the program can be killed.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone)]
 pub(crate) struct Moment {
     side: Side,
     kind: String,
@@ -87,7 +89,10 @@ pub(crate) struct Writes {
     working_since: Option<Instant>,
     /// For how long the present process may work before a write is held. `None` if it is not to be killed.
     delay: Option<Duration>,
-    held: BTreeSet<Moment>,
+    /// Only one, because a second held write could hide what the program does without the first.
+    held: Option<Moment>,
+    /// When a fault has last closed a connection.
+    last_loss: Option<Instant>,
 }
 
 impl Writes {
@@ -131,9 +136,16 @@ impl Writes {
         }
     }
 
+    pub(super) fn note_loss(&mut self) {
+        self.last_loss = Some(Instant::now());
+    }
+
     /// Whether the proxy must hold this request or reply back, because the program is to be killed there.
     pub(super) fn hold(&mut self, side: Side, sent: &Sent) -> bool {
         let (Some(delay), Some(since)) = (self.delay, self.working_since) else { return false };
+        if self.held.is_some() || self.last_loss.is_some_and(|at| at.elapsed() < AFTER_LOSS) {
+            return false;
+        }
         let (confirmed, kills) = match (self.kinds.get(&sent.write.kind), side) {
             (Some(counts), Side::Before) => (counts.confirmed, counts.kills_before),
             (Some(counts), Side::After) => (counts.confirmed, counts.kills_after),
@@ -143,7 +155,10 @@ impl Writes {
         let has_recovered = 0 < confirmed || RECOVERY <= since.elapsed();
         let is_due = delay + DELAY_PER_KILL * kills <= since.elapsed();
         let is_awaited = sent.at.elapsed() <= REPLY_TIME_MAX;
-        has_recovered && is_due && is_awaited && self.held.insert(Moment { side, kind: sent.write.kind.clone() })
+        if has_recovered && is_due && is_awaited {
+            self.held = Some(Moment { side, kind: sent.write.kind.clone() });
+        }
+        self.held.is_some()
     }
 
     /// Lets the proxies hold writes once the present process has worked for `delay`.
@@ -151,19 +166,19 @@ impl Writes {
         self.delay = Some(delay);
     }
 
-    /// Lets no further write be held, and returns the moments at which the program waits.
-    pub(crate) fn end_holding(&mut self) -> BTreeSet<Moment> {
+    /// Lets no further write be held, and returns the moment at which the program waits.
+    pub(crate) fn end_holding(&mut self) -> Option<Moment> {
         self.delay = None;
         self.held.clone()
     }
 
-    pub(crate) fn is_holding(&self) -> bool {
-        !self.held.is_empty()
+    pub(crate) fn held_side(&self) -> Option<Side> {
+        self.held.as_ref().map(|moment| moment.side)
     }
 
-    /// Counts a kill at each moment that is held. The next connections belong to a new process.
+    /// Counts a kill at the moment that is held. The next connections belong to a new process.
     pub(crate) fn note_kill(&mut self) {
-        for Moment { side, kind } in std::mem::take(&mut self.held) {
+        if let Some(Moment { side, kind }) = self.held.take() {
             let counts = self.kinds.entry(kind).or_default();
             match side {
                 Side::Before => counts.kills_before += 1,
@@ -219,30 +234,44 @@ mod tests {
         (0..REGULAR_MIN).for_each(|_| writes.confirm(&sent(kind).write, node, false));
     }
 
+    /// Whether a process that has made this write for a while is killed at the next one.
+    fn is_killed(writes: &mut Writes, side: Side, kind: &str) -> bool {
+        work(writes, kind, 1);
+        let is_held = writes.hold(side, &sent(kind));
+        if is_held {
+            assert!(!writes.hold(Side::After, &sent(kind)), "one write is held at a time");
+            writes.note_kill();
+        }
+        is_held
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_moment_without_a_kill_comes_before_a_repetition() {
         let mut writes = Writes::default();
         writes.begin_holding(Duration::ZERO);
-        work(&mut writes, "SET", 1);
-        assert!(writes.hold(Side::Before, &sent("SET")));
-        writes.note_kill();
+        assert!(is_killed(&mut writes, Side::Before, "SET"));
+        assert!(!is_killed(&mut writes, Side::Before, "SET"));
+        advance(DELAY_PER_KILL).await;
+        assert!(is_killed(&mut writes, Side::Before, "SET"));
+        assert!(!writes.are_all_tested());
+        assert!(is_killed(&mut writes, Side::After, "SET"));
+        assert!(writes.are_all_tested());
+        assert_eq!(writes.kills(), [Kills { write: "SET".to_owned(), before: 2, after: 1 }]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_recovering_program_and_a_late_reply_are_not_held() {
+        let mut writes = Writes::default();
+        writes.begin_holding(Duration::ZERO);
+        assert!(is_killed(&mut writes, Side::Before, "SET"));
         work(&mut writes, "XADD", 1);
         assert!(!writes.hold(Side::After, &sent("SET")), "the first one may be a repetition");
-        work(&mut writes, "SET", 1);
-        assert!(!writes.hold(Side::Before, &sent("SET")));
         let old = sent("XADD");
-        assert!(writes.hold(Side::After, &sent("SET")));
-        advance(DELAY_PER_KILL).await;
-        assert!(writes.hold(Side::Before, &sent("SET")));
+        writes.note_loss();
+        assert!(!writes.hold(Side::After, &old));
+        advance(AFTER_LOSS).await;
         assert!(!writes.hold(Side::After, &old), "its client may have left");
-        writes.note_kill();
-        let kills = |write: &str, before, after| Kills { write: write.to_owned(), before, after };
-        assert_eq!(writes.kills(), [kills("SET", 2, 1), kills("XADD", 0, 0)]);
-        assert!(!writes.are_all_tested());
-        work(&mut writes, "XADD", 1);
-        assert!(writes.hold(Side::Before, &sent("XADD")) && writes.hold(Side::After, &sent("XADD")));
-        writes.note_kill();
-        assert!(writes.are_all_tested());
+        assert!(writes.hold(Side::After, &sent("XADD")));
     }
 
     #[test]

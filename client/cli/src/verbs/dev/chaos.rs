@@ -67,7 +67,7 @@ struct Checks {
     #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
     in_order: Vec<String>,
     /// All groups together make at most this many dead letters; without this option, any dead letter fails the run. With it, the run
-    /// loses replies
+    /// loses replies and requests
     #[arg(long, value_name = "N")]
     max_dead_letters: Option<u64>,
     /// This command of the shell succeeds after the program has ended. The run kills and restarts the program

@@ -48,7 +48,7 @@ impl Protocol for Grpc {
     fn request(&mut self, data: &[u8]) -> Option<Message> {
         // Read as a frame, it would be far longer than a node allows.
         if data.starts_with(PREFACE) {
-            return Some(Message { bytes: PREFACE.len(), write: None });
+            return Some(Message::new(PREFACE.len(), None));
         }
         let frame = Frame::read(data)?;
         let mut write = None;
@@ -62,7 +62,8 @@ impl Protocol for Grpc {
             RST_STREAM => drop(self.calls.remove(&frame.stream)),
             _ => {}
         }
-        Some(Message { bytes: frame.whole.len(), write })
+        // Without the last frame of a call, the node waits for that call and serves the others.
+        Some(Message { bytes: frame.whole.len(), write, is_separable: frame.flags & END_STREAM != 0 })
     }
 
     fn reply(&mut self, data: &[u8]) -> Option<Message> {
@@ -74,7 +75,7 @@ impl Protocol for Grpc {
         if frame.kind == RST_STREAM || (matches!(frame.kind, DATA | HEADERS) && frame.flags & END_STREAM != 0) {
             self.calls.remove(&frame.stream);
         }
-        Some(Message { bytes: frame.whole.len(), write })
+        Some(Message::new(frame.whole.len(), write))
     }
 }
 

@@ -20,12 +20,12 @@ impl Protocol for Http {
             (rest.get(..length)?.to_vec(), length)
         };
         self.unanswered = write(&head, &body).map(Sent::now);
-        Some(Message { bytes: data.len() - rest.len() + body_bytes, write: self.unanswered.clone() })
+        Some(Message::new(data.len() - rest.len() + body_bytes, self.unanswered.clone()))
     }
 
     fn reply(&mut self, data: &[u8]) -> Option<Message> {
         let is_success = data.starts_with(b"HTTP/1.") && data.get(8..12) == Some(b" 200");
-        Some(Message { bytes: data.len(), write: self.unanswered.take_if(|_| is_success) })
+        Some(Message::new(data.len(), self.unanswered.take_if(|_| is_success)))
     }
 }
 

@@ -46,6 +46,22 @@ struct Message {
     bytes: usize,
     /// The write that it requests, or that it confirms.
     write: Option<Sent>,
+    /// Whether the connection can go on without it.
+    is_separable: bool,
+}
+
+impl Message {
+    fn new(bytes: usize, write: Option<Sent>) -> Self {
+        Self { bytes, write, is_separable: false }
+    }
+}
+
+/// Where a message lies in the part of the data in which it ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Position {
+    pub(crate) last_byte: usize,
+    /// Its first byte, if that is in the same part and the connection can go on without the message.
+    pub(crate) separable_from: Option<usize>,
 }
 
 /// Each method reads the first message of `data`, and returns `None` while that is incomplete.
@@ -54,7 +70,7 @@ trait Protocol: Send {
     fn reply(&mut self, data: &[u8]) -> Option<Message>;
 }
 
-/// Reads both directions of one connection. Each write comes with the position of its message's last byte in the given part.
+/// Reads both directions of one connection.
 pub(crate) struct Reader {
     service: Service,
     /// `None` before the first request.
@@ -70,7 +86,7 @@ impl Reader {
     }
 
     /// The writes whose requests end in this part.
-    pub(crate) fn requests(&mut self, part: &[u8]) -> Vec<(usize, Sent)> {
+    pub(crate) fn requests(&mut self, part: &[u8]) -> Vec<(Position, Sent)> {
         if !append(&mut self.requests, part) {
             return Vec::new();
         }
@@ -87,7 +103,7 @@ impl Reader {
     }
 
     /// The writes whose confirmations end in this part. An error confirms nothing.
-    pub(crate) fn replies(&mut self, part: &[u8]) -> Vec<(usize, Sent)> {
+    pub(crate) fn replies(&mut self, part: &[u8]) -> Vec<(Position, Sent)> {
         if !append(&mut self.replies, part) {
             return Vec::new();
         }
@@ -110,14 +126,16 @@ fn take_messages(
     buffer: &mut Vec<u8>,
     part_bytes: usize,
     mut read: impl FnMut(&[u8]) -> Option<Message>,
-) -> Vec<(usize, Sent)> {
+) -> Vec<(Position, Sent)> {
     let part_start = buffer.len() - part_bytes;
     let (mut end, mut writes) = (0, Vec::new());
     while end < buffer.len()
         && let Some(message) = read(&buffer[end..])
     {
+        let separable_from = end.checked_sub(part_start).filter(|_| message.is_separable);
         end += message.bytes;
-        writes.extend(message.write.map(|write| (end.saturating_sub(part_start + 1), write)));
+        let position = Position { last_byte: end.saturating_sub(part_start + 1), separable_from };
+        writes.extend(message.write.map(|write| (position, write)));
     }
     buffer.drain(..end);
     writes

@@ -36,7 +36,7 @@ struct Request {
 impl Protocol for Resp {
     fn request(&mut self, data: &[u8]) -> Option<Message> {
         let (bytes, words) = command(data)?;
-        let Some((name, arguments)) = words.split_first() else { return Some(Message { bytes, write: None }) };
+        let Some((name, arguments)) = words.split_first() else { return Some(Message::new(bytes, None)) };
         let name = name.to_ascii_uppercase();
         let is_script = matches!(&*name, "EVAL" | "EVALSHA" | "FCALL");
         let mut write = if is_script { script(&name, arguments) } else { plain_write(&name, arguments) };
@@ -52,7 +52,7 @@ impl Protocol for Resp {
         if !name.ends_with("SUBSCRIBE") && self.unanswered.len() < UNANSWERED_MAX {
             self.unanswered.push_back(Request { write: write.clone(), is_script });
         }
-        Some(Message { bytes, write })
+        Some(Message::new(bytes, write))
     }
 
     fn reply(&mut self, data: &[u8]) -> Option<Message> {
@@ -61,7 +61,7 @@ impl Protocol for Resp {
         let is_error = matches!(data, [b'-' | b'!', ..]);
         let is_null = matches!(data, [b'_', ..] | [b'$' | b'*', b'-', ..]);
         let confirmed = request.filter(|request| !is_error && (request.is_script || !is_null));
-        Some(Message { bytes, write: confirmed.and_then(|request| request.write) })
+        Some(Message::new(bytes, confirmed.and_then(|request| request.write)))
     }
 }
 

@@ -4,7 +4,7 @@ use millstream_proto::v1::{self as proto, SettleAction, consume_request, consume
 use super::*;
 
 /// The kinds of the writes in data that arrives byte by byte.
-fn kinds(data: impl AsRef<[u8]>, mut read: impl FnMut(&[u8]) -> Vec<(usize, Sent)>) -> Vec<String> {
+fn kinds(data: impl AsRef<[u8]>, mut read: impl FnMut(&[u8]) -> Vec<(Position, Sent)>) -> Vec<String> {
     data.as_ref().chunks(1).flat_map(&mut read).map(|(_, sent)| sent.write.kind).collect()
 }
 
@@ -38,7 +38,7 @@ fn a_transaction_and_a_script_are_one_write_each() {
 fn a_write_has_the_position_of_its_last_byte() {
     let mut reader = Reader::new(Service::Redis);
     assert!(reader.requests(b"PING\r\nINC").is_empty());
-    let positions: Vec<_> = reader.requests(b"R a\r\nDEL b\r\nGET").into_iter().map(|(last, _)| last).collect();
+    let positions: Vec<_> = reader.requests(b"R a\r\nDEL b\r\nGET").into_iter().map(|(it, _)| it.last_byte).collect();
     assert_eq!(positions, [4, 11]);
 }
 
@@ -100,6 +100,18 @@ fn the_reply_to_a_grpc_read_confirms_no_append() {
     let operations = vec![proto::BatchOperation { operation: Some(Operation::Append(append)) }];
     let batch = [call(9_001, "/s/Batch"), message(9_001, &proto::BatchRequest { operations, ..Default::default() })];
     assert_eq!(kinds(batch.concat(), |part| reader.requests(part)), ["Batch(Append orders)"]);
+}
+
+#[test]
+fn a_grpc_call_is_separable_if_its_last_frame_lies_in_one_part() {
+    let mut last = message(1, &proto::AppendRequest::default());
+    last[4] = 1; // END_STREAM
+    let headers = call(1, "/s/Append");
+    let data = [&headers[..], &last].concat();
+    assert_eq!(grpc_reader().requests(&data)[0].0.separable_from, Some(headers.len()));
+    let (mut reader, (first, second)) = (grpc_reader(), data.split_at(headers.len() + 1));
+    assert!(reader.requests(first).is_empty());
+    assert_eq!(reader.requests(second)[0].0, Position { last_byte: second.len() - 1, separable_from: None });
 }
 
 #[test]
