@@ -256,8 +256,11 @@ class Judge(Case):
 
     def test_a_check_whose_fault_has_not_occurred_does_not_pass(self):
         done = self.dev("chaos", "--for=5m", "--max-pause=10s", "--verify=true", "--", "sleep", "4")
-        checks = self.report(done, 2, "not_judged")["program"]["checks"]
-        self.assertEqual([check["result"] for check in checks], ["not_judged"] * 2)
+        self.assert_exit(done, 2)
+        report = json.loads(done.stdout)
+        # The program exits while the run still waits for writes to kill it at, so the cluster gets no fault either.
+        self.assertEqual(report["verdicts"], {"cluster": "not_judged", "program": "not_judged"})
+        self.assertEqual([check["result"] for check in report["program"]["checks"]], ["not_judged"] * 2)
 
     def test_a_scenario_without_faults_proves_nothing(self):
         done = self.chaos("", "--for=3s", "--grace=100ms", "--unique", "orders", "--max-pause=10s", "--", *program("no-key"))
