@@ -172,8 +172,11 @@ impl Admin {
         self.check_undo(caller, &undo).await?;
         let mut retentions = Retentions::new();
         loop {
-            if let Some(undone) = self.try_undo(caller, &undo, &mut retentions, on_progress.clone()).await? {
-                return Ok(undone);
+            match self.try_undo(caller, &undo, &mut retentions, on_progress.clone()).await {
+                Ok(Some(undone)) => return Ok(undone),
+                Ok(None) => {}
+                Err(error) if undo.is_dry_run || retentions.is_empty() => return Err(error),
+                Err(error) => return Err(interrupted(error)),
             }
         }
     }
