@@ -91,9 +91,9 @@ if $demo; then
   if $wipe && ! kill -0 "$(cat "$default_dir/2.pid" 2>/dev/null)" 2>/dev/null &&
     ! "$millstream" dev status "--data-dir=$CLUSTER_DIR" &>/dev/null; then rm -rf "$default_dir"; fi
   mkdir -p -- "$CLUSTER_DIR"
-  # The scenario is empty, because the demo injects its own faults.
-  exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 8m --must-exit "--report=$CLUSTER_DIR/timeline.html" \
-    -- "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "$pipeline"
+  # The scenario is empty, because the demo injects its own faults. Its pipeline gives up on 20 orders on purpose.
+  exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 8m --must-exit --max-dead-letters 20 \
+    "--report=$CLUSTER_DIR/timeline.html" -- "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "$pipeline"
 fi
 if [[ $CLUSTER_PROFILE == release ]]; then options+=(--no-proxies); fi
 if $traffic; then
