@@ -10,13 +10,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
-use crate::network::writes::Side;
+use crate::network::writes::{START_MAX, Side};
 use crate::program::Program;
 
 /// The descriptions of all kills begin with this.
 pub(super) const KILL: &str = "kill the program";
-/// Each process works for a random time up to this one, so that the kills meet different entries.
-const WORK_MAX: Duration = Duration::from_millis(500);
 /// The time for which the program still runs while a request is held. One that does not wait for the reply shows what it does next.
 const HOLD: Duration = Duration::from_millis(150);
 
@@ -38,7 +36,7 @@ impl Killer<'_> {
     ) -> Result<Option<ExitStatus>, Error> {
         let network = &self.cluster.network;
         while Instant::now() < end && !is_done() {
-            network.writes.lock().begin_holding(self.rng.duration(WORK_MAX / 2, WORK_MAX));
+            network.writes.lock().begin_holding(self.rng.duration(START_MAX / 2, START_MAX));
             let exit = tokio::select! {
                 biased;
                 exit = program.wait() => Some(exit?),

@@ -14,7 +14,9 @@ use super::protocols::{Sent, Write};
 
 /// Further kinds are ignored. Only ids that are not recognised as such make so many.
 const KINDS_MAX: usize = 10_000;
-/// A write that one process makes this often belongs to its work, and not to its start.
+/// Each process first works for a random time up to this one, in which nothing is held. So the kills meet different entries.
+pub(crate) const START_MAX: Duration = Duration::from_millis(500);
+/// A write that one process makes this often after [`START_MAX`] belongs to its work.
 const REGULAR_MIN: u64 = 5;
 /// Each kill at a moment delays the next one there by this time. So all moments get their turn, and slow handlers get to their writes.
 const DELAY_PER_KILL: Duration = Duration::from_secs(2);
@@ -67,6 +69,8 @@ pub struct Kills {
 struct Counts {
     /// By the present process of the program.
     confirmed: u64,
+    /// Those of them that came after [`START_MAX`].
+    confirmed_after_start: u64,
     is_regular: bool,
     kills_before: u32,
     kills_after: u32,
@@ -124,13 +128,14 @@ impl Writes {
     pub(super) fn confirm(&mut self, write: &Write, node: usize, is_reply_lost: bool) {
         let now = Instant::now();
         self.last_write.insert(node, now);
-        self.working_since.get_or_insert(now);
+        let is_after_start = *self.working_since.get_or_insert(now) + START_MAX <= now;
         if KINDS_MAX <= self.kinds.len() && !self.kinds.contains_key(&write.kind) {
             return;
         }
         let counts = self.kinds.entry(write.kind.clone()).or_default();
         counts.confirmed += 1;
-        counts.is_regular |= REGULAR_MIN <= counts.confirmed;
+        counts.confirmed_after_start += u64::from(is_after_start);
+        counts.is_regular |= REGULAR_MIN <= counts.confirmed_after_start;
         for stream in write.appends_to.iter().filter(|stream| self.watched.contains(*stream)) {
             *counts.has_lost_reply.entry(stream.clone()).or_default() |= is_reply_lost;
         }
@@ -185,7 +190,10 @@ impl Writes {
                 Side::After => counts.kills_after += 1,
             }
         }
-        self.kinds.values_mut().for_each(|counts| counts.confirmed = 0);
+        for counts in self.kinds.values_mut() {
+            counts.confirmed = 0;
+            counts.confirmed_after_start = 0;
+        }
         self.process += 1;
         self.working_since = None;
     }
@@ -234,6 +242,11 @@ mod tests {
         (0..REGULAR_MIN).for_each(|_| writes.confirm(&sent(kind).write, node, false));
     }
 
+    async fn start(writes: &mut Writes) {
+        writes.confirm(&Write { appends_to: Vec::new(), ..sent("SETNX").write }, 1, false);
+        advance(START_MAX).await;
+    }
+
     /// Whether a process that has made this write for a while is killed at the next one.
     fn is_killed(writes: &mut Writes, side: Side, kind: &str) -> bool {
         work(writes, kind, 1);
@@ -274,21 +287,24 @@ mod tests {
         assert!(writes.hold(Side::After, &sent("XADD")));
     }
 
-    #[test]
-    fn a_write_at_each_start_is_not_regular() {
+    #[tokio::test(start_paused = true)]
+    async fn the_writes_at_each_start_are_not_regular() {
         let mut writes = Writes::default();
         for _ in 0..2 * REGULAR_MIN {
+            work(&mut writes, "SETNX", 1);
+            advance(START_MAX).await;
             writes.confirm(&sent("SET").write, 1, false);
             writes.note_kill();
         }
         assert_eq!(writes.kills(), []);
     }
 
-    #[test]
-    fn the_lost_reply_to_one_script_says_nothing_about_another() {
+    #[tokio::test(start_paused = true)]
+    async fn the_lost_reply_to_one_script_says_nothing_about_another() {
         let mut writes = Writes::default();
         writes.watch("lab:", ["orders".to_owned()]);
         assert!(!writes.has_lost_append("orders"));
+        start(&mut writes).await;
         work(&mut writes, "producer", 1);
         writes.confirm(&sent("worker").write, 1, true);
         assert!(!writes.has_lost_append("orders"));
