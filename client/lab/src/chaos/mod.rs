@@ -319,6 +319,7 @@ impl Driver<'_> {
         };
         let own_exit = exit?;
         self.kills.replace(killer.kills);
+        cluster.network.writes.lock().end_watching();
         // A program may verify its work when it is told to stop.
         let stopped = program.stop().await?;
         let is_killed = own_exit.is_none() && stopped.signal() == Some(libc::SIGKILL);

@@ -130,4 +130,21 @@ mod tests {
         assert_eq!(tap.request(b"INCR lab:a\nINCR a\nPING\n", Passage::Prompt), Action::HoldAfter(17));
         assert_eq!(tap.reply(b":2\r\n", Passage::Prompt), Action::Pass);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_after_the_end_of_the_work_are_not_counted() {
+        let writes = watched();
+        let repeat = |tap: &Tap<'_>, command: &[u8]| {
+            tap.request(&command.repeat(10), Passage::Prompt);
+            tap.reply(&b":1\r\n".repeat(10), Passage::Prompt);
+        };
+        let tap = Tap::new(&writes, 1, Service::Redis);
+        repeat(&tap, b"INCR a\n");
+        tokio::time::advance(Duration::from_secs(1)).await;
+        repeat(&tap, b"INCR a\n");
+        writes.lock().end_watching();
+        repeat(&tap, b"DEL lock:1\n");
+        repeat(&Tap::new(&writes, 1, Service::Redis), b"DEL verified:1\n");
+        assert_eq!(Vec::from_iter(writes.lock().kills().into_iter().map(|it| it.write)), ["INCR a"]);
+    }
 }

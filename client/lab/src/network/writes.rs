@@ -80,7 +80,7 @@ struct Counts {
 
 #[derive(Default)]
 pub(crate) struct Writes {
-    /// Names with this prefix belong to the lab's own clients. `None` until there is a program.
+    /// Names with this prefix belong to the lab's own clients. `None` while no program is watched.
     own_prefix: Option<&'static str>,
     /// The streams in which a repeated append is a mistake.
     watched: BTreeSet<String>,
@@ -104,6 +104,11 @@ impl Writes {
     pub(crate) fn watch(&mut self, own_prefix: &'static str, streams: impl IntoIterator<Item = String>) {
         self.own_prefix = Some(own_prefix);
         self.watched = streams.into_iter().collect();
+    }
+
+    /// Keeps the counts as they are. The program cannot be killed at what it writes when it stops, nor at the writes of `--verify`.
+    pub(crate) fn end_watching(&mut self) {
+        self.own_prefix = None;
     }
 
     /// The process to which a new connection belongs. `None` if connections are not read.
