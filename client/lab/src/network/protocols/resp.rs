@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hasher};
 
 use super::write::{Write, key_pattern};
 use super::{Message, Protocol, Sent, find};
@@ -35,11 +36,16 @@ struct Request {
 
 impl Protocol for Resp {
     fn request(&mut self, data: &[u8]) -> Option<Message> {
-        let (bytes, words) = command(data)?;
+        let (bytes, whole_words) = command(data)?;
+        let words: Vec<_> =
+            whole_words.iter().map(|word| String::from_utf8_lossy(&word[..word.len().min(NAME_BYTES_MAX)])).collect();
         let Some((name, arguments)) = words.split_first() else { return Some(Message::new(bytes, None)) };
         let name = name.to_ascii_uppercase();
         let is_script = matches!(&*name, "EVAL" | "EVALSHA" | "FCALL");
-        let mut write = if is_script { script(&name, arguments) } else { plain_write(&name, arguments) };
+        let mut write = match whole_words[..] {
+            [_, text, ..] if is_script => script(&name, text, arguments),
+            _ => plain_write(&name, arguments),
+        };
         match (&*name, &mut self.transaction) {
             ("MULTI", None) => self.transaction = Some(Vec::new()),
             ("EXEC", Some(_)) => write = self.transaction.take().and_then(|writes| Write::atomic("MULTI", writes)),
@@ -76,13 +82,18 @@ fn plain_write(name: &str, arguments: &[Cow<'_, str>]) -> Option<Write> {
 }
 
 /// Only the node knows what a script does, so each one counts as a write that may append to any stream among its arguments.
-fn script(name: &str, arguments: &[Cow<'_, str>]) -> Option<Write> {
+/// `text` is the whole first argument, because scripts often begin with the same functions.
+fn script(name: &str, text: &[u8], arguments: &[Cow<'_, str>]) -> Option<Write> {
     let [script, key_count, rest @ ..] = arguments else { return None };
     let mut words = vec![name.to_owned()];
     match name {
         "EVALSHA" => words.push(script.chars().take(8).collect()),
         "FCALL" => words.push(script.to_string()),
-        _ => {}
+        _ => {
+            let mut hasher = DefaultHasher::new();
+            hasher.write(text);
+            words.push(format!("{:08x}", hasher.finish() as u32));
+        }
     }
     let key_count = key_count.parse::<usize>().ok()?.min(SCRIPT_KEYS_MAX);
     words.extend(rest.iter().take(key_count).map(|key| key_pattern(key)));
@@ -90,7 +101,7 @@ fn script(name: &str, arguments: &[Cow<'_, str>]) -> Option<Write> {
 }
 
 /// The length of the first command, and its words.
-fn command(data: &[u8]) -> Option<(usize, Vec<Cow<'_, str>>)> {
+fn command(data: &[u8]) -> Option<(usize, Vec<&[u8]>)> {
     let (first, mut rest) = line(data)?;
     let mut words = Vec::new();
     if let Some(count) = first.strip_prefix(b"*") {
@@ -98,12 +109,12 @@ fn command(data: &[u8]) -> Option<(usize, Vec<Cow<'_, str>>)> {
             let (header, body) = line(rest)?;
             let length = number(header.strip_prefix(b"$")?)?;
             rest = body.get(length..)?.get(2..)?;
-            words.push(&body[..length.min(NAME_BYTES_MAX)]);
+            words.push(&body[..length]);
         }
     } else {
         words.extend(first.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()));
     }
-    Some((data.len() - rest.len(), words.into_iter().map(String::from_utf8_lossy).collect()))
+    Some((data.len() - rest.len(), words))
 }
 
 /// The length of the first value, with all that it contains.

@@ -28,10 +28,23 @@ fn each_redis_reply_belongs_to_its_command() {
 #[test]
 fn a_transaction_and_a_script_are_one_write_each() {
     let mut reader = Reader::new(Service::Redis);
-    let pipeline = commands(&["MULTI", "XADD invoices * a 1", "XACK orders g 1-0", "EXEC", "EVAL text 1 orders 7"]);
-    let expected = ["MULTI(XACK orders, XADD invoices)", "EVAL orders"];
+    let pipeline = commands(&["MULTI", "XADD invoices * a 1", "XACK orders g 1-0", "EXEC", "FCALL f 1 orders 7"]);
+    let expected = ["MULTI(XACK orders, XADD invoices)", "FCALL f orders"];
     assert_eq!(kinds(pipeline, |part| reader.requests(part)), expected);
     assert_eq!(kinds("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+1-0\r\n:1\r\n_\r\n", |part| reader.replies(part)), expected);
+}
+
+#[test]
+fn scripts_on_the_same_keys_are_told_apart_by_their_whole_text() {
+    let mut reader = Reader::new(Service::Redis);
+    let mut kind = |end: &str, key: &str| {
+        let command = commands(&[&format!("EVAL {}{end} 1 {key}", "-".repeat(2_000))]);
+        kinds(command, |part| reader.requests(part)).concat()
+    };
+    let first = kind("mark", "order:1");
+    assert!(first.starts_with("EVAL ") && first.ends_with(" order:*"), "{first}");
+    assert_eq!(first, kind("mark", "order:2"));
+    assert_ne!(first, kind("bill", "order:1"));
 }
 
 #[test]

@@ -36,22 +36,50 @@ impl Write {
     }
 }
 
-/// `cart:17` becomes `cart:*`.
+/// `cart:17` becomes `cart:*`, and `sensor-001` becomes `sensor-*`. `stage-1` and `stage-2` are probably written by different lines.
 fn stream_pattern(stream: &str) -> String {
-    let parts = stream.split(':').map(|part| if part.starts_with(char::is_numeric) { "*" } else { part });
-    parts.collect::<Vec<_>>().join(":")
+    let is_id = |word: &str| is_hex_id(word) || (1 < word.len() && word.starts_with(char::is_numeric));
+    let pattern = |part: &str| {
+        if part.starts_with(char::is_numeric) {
+            return "*".to_owned();
+        }
+        without_id(part, is_id).unwrap_or_else(|| part.to_owned())
+    };
+    stream.split(':').map(pattern).collect::<Vec<_>>().join(":")
 }
 
-/// `order:17:paid` becomes `order:*:paid`. Without a number, the last part is taken for the id, as in `balance:ada`.
+/// `order:17:paid` becomes `order:*:paid`, and `seen-17` becomes `seen-*`. Without a number, the last part is taken for the id, as in
+/// `balance:ada`.
 pub(super) fn key_pattern(key: &str) -> String {
-    let mut parts: Vec<_> =
-        key.split(':').map(|part| if part.contains(char::is_numeric) { "*" } else { part }).collect();
-    if !parts.contains(&"*")
-        && let [_, .., last] = &mut parts[..]
-    {
-        *last = "*";
+    let name = key.trim_end_matches(char::is_numeric);
+    if name != key && name.chars().all(char::is_alphabetic) {
+        return format!("{name}*");
     }
-    parts.join(":")
+    let is_id = |word: &str| is_hex_id(word) || word.contains(char::is_numeric);
+    let parts = key.split(':').map(|part| without_id(part, is_id).unwrap_or_else(|| part.to_owned()));
+    let pattern = parts.collect::<Vec<_>>().join(":");
+    match key.rsplit_once(':') {
+        Some((name, _)) if pattern == key => format!("{name}:*"),
+        _ => pattern,
+    }
+}
+
+/// Keeps the words before the first id. `None` if there is no id. Letters within the id's word are left out, as they may be random.
+fn without_id(part: &str, is_id: impl Fn(&str) -> bool) -> Option<String> {
+    let is_separator = |it: char| !it.is_alphanumeric();
+    let mut name = String::new();
+    for word in part.split_inclusive(is_separator) {
+        if is_id(word.trim_end_matches(is_separator)) {
+            return Some(name + "*");
+        }
+        name += word;
+    }
+    None
+}
+
+/// The first group of a UUID may consist of letters alone.
+fn is_hex_id(word: &str) -> bool {
+    8 <= word.len() && word.chars().all(|it| it.is_ascii_hexdigit())
 }
 
 #[cfg(test)]
@@ -63,5 +91,13 @@ mod tests {
         let keys = ["counter", "seen:1700-0", "order:17:paid", "balance:ada"].map(key_pattern);
         assert_eq!(keys, ["counter", "seen:*", "order:*:paid", "balance:*"]);
         assert_eq!(["shop:orders-v2", "cart:17"].map(stream_pattern), ["shop:orders-v2", "cart:*"]);
+    }
+
+    #[test]
+    fn the_name_before_an_id_is_kept() {
+        let keys = ["seen-17", "invoice-17", "seen17", "shop:seen_a3f9:at", "seen:abcdefab-12cd", "é–1"];
+        assert_eq!(keys.map(key_pattern), ["seen-*", "invoice-*", "seen*", "shop:seen_*:at", "seen:*", "é–*"]);
+        let streams = ["sensor-001", "sensor-100", "cart:a3f9c2d1-77", "stage-2"];
+        assert_eq!(streams.map(stream_pattern), ["sensor-*", "sensor-*", "cart:*", "stage-2"]);
     }
 }
