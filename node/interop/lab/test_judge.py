@@ -133,7 +133,7 @@ class Judge(Case):
         done = self.chaos(LOST_REPLIES, "--for=30s", "--grace=5s", *checks, "--verify", verify, "--", *program(None), **ENDLESS)
         report = self.report(done, 0, "passed")
         self.assertEqual([check["result"] for check in report["program"]["checks"]], ["passed"] * 4)
-        self.assertIn("before and after each write", report["program"]["checks"][1]["counted"])
+        self.assertIn("before and after each regular write", report["program"]["checks"][1]["counted"])
         self.assertEqual([kills["write"] for kills in report["kills"]], ["XACK orders", "XADD invoices", "XADD orders"])
 
     def test_a_duplicate_names_its_entries_and_the_lost_reply(self):

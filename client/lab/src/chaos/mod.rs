@@ -268,6 +268,9 @@ impl Driver<'_> {
         let stdout = || if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
         let start = || Program::start_with(cluster, &run.program, stdout(), run.expectations.kills_program());
         cluster.network.writes.lock().watch(PREFIX, run.expectations.appended_once().cloned());
+        for Results { input, streams } in &run.expectations.exactly_once {
+            cluster.network.writes.lock().check_streams(&input.stream, streams);
+        }
         let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
         let Some(mut program) = start()? else {
             self.faults_and_repair(&has_exited).await;

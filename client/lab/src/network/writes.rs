@@ -72,6 +72,8 @@ struct Counts {
     /// Those of them that came after [`START_MAX`].
     confirmed_after_start: u64,
     is_regular: bool,
+    /// The checks depend on it, so it needs its kills however rare it is.
+    is_checked: bool,
     kills_before: u32,
     kills_after: u32,
     /// The watched streams to which it may append, each with whether the reply to such a write was lost.
@@ -84,6 +86,9 @@ pub(crate) struct Writes {
     own_prefix: Option<&'static str>,
     /// The streams in which a repeated append is a mistake.
     watched: BTreeSet<String>,
+    /// The streams that `--exactly-once` names.
+    inputs: BTreeSet<String>,
+    results: BTreeSet<String>,
     kinds: BTreeMap<String, Counts>,
     /// By the number of the node.
     last_write: BTreeMap<usize, Instant>,
@@ -104,6 +109,12 @@ impl Writes {
     pub(crate) fn watch(&mut self, own_prefix: &'static str, streams: impl IntoIterator<Item = String>) {
         self.own_prefix = Some(own_prefix);
         self.watched = streams.into_iter().collect();
+    }
+
+    /// Makes even rare writes to these streams need their kills.
+    pub(crate) fn check_streams(&mut self, input: &str, results: &[String]) {
+        self.inputs.insert(input.to_owned());
+        self.results.extend(results.iter().cloned());
     }
 
     /// Keeps the counts as they are. The program cannot be killed at what it writes when it stops, nor at the writes of `--verify`.
@@ -141,6 +152,9 @@ impl Writes {
         counts.confirmed += 1;
         counts.confirmed_after_start += u64::from(is_after_start);
         counts.is_regular |= REGULAR_MIN <= counts.confirmed_after_start;
+        let names = |streams: &BTreeSet<String>| write.appends_to.iter().any(|stream| streams.contains(stream));
+        // A program may fill its input at its start, where it cannot be killed.
+        counts.is_checked |= write.acknowledges || names(&self.results) || (is_after_start && names(&self.inputs));
         for stream in write.appends_to.iter().filter(|stream| self.watched.contains(*stream)) {
             *counts.has_lost_reply.entry(stream.clone()).or_default() |= is_reply_lost;
         }
@@ -203,10 +217,24 @@ impl Writes {
         self.working_since = None;
     }
 
-    /// The kills at each write that the program makes regularly.
+    /// The kinds that need a kill on each side.
+    fn required(&self) -> impl Iterator<Item = (&String, &Counts)> {
+        self.kinds.iter().filter(|(kind, it)| it.is_regular || (it.is_checked && !self.only_loads_script(kind)))
+    }
+
+    /// Many clients send a script once with EVAL, and from then on with EVALSHA, which gets the kills.
+    fn only_loads_script(&self, kind: &str) -> bool {
+        fn keys(kind: &str) -> Option<&str> {
+            kind.splitn(3, ' ').nth(2)
+        }
+        let mut by_digest =
+            self.kinds.range("EVALSHA ".to_owned()..).take_while(|(other, _)| other.starts_with("EVALSHA "));
+        kind.starts_with("EVAL ") && by_digest.any(|(other, it)| it.is_checked && keys(other) == keys(kind))
+    }
+
+    /// The kills at each write that the program makes regularly, or on which the checks depend.
     pub(crate) fn kills(&self) -> Vec<Kills> {
-        let regular = self.kinds.iter().filter(|(_, counts)| counts.is_regular);
-        regular
+        self.required()
             .map(|(kind, it)| Kills { write: kind.clone(), before: it.kills_before, after: it.kills_after })
             .collect()
     }
@@ -216,7 +244,7 @@ impl Writes {
     pub(crate) fn are_all_tested(&self) -> bool {
         let is_tested = |it: &Counts| 0 < it.kills_before && 0 < it.kills_after;
         let has_repetition = self.kinds.values().any(|it| 1 < it.kills_before || 1 < it.kills_after);
-        has_repetition && self.kinds.values().filter(|it| it.is_regular).all(is_tested)
+        has_repetition && self.required().all(|(_, it)| is_tested(it))
     }
 
     /// Whether an append to this stream has lost its reply. A script may name the stream only to read it, so each regular kind of write
@@ -240,7 +268,8 @@ mod tests {
     use super::*;
 
     fn sent(kind: &str) -> Sent {
-        Sent { write: Write { kind: kind.to_owned(), appends_to: vec!["orders".to_owned()] }, at: Instant::now() }
+        let (appends_to, acknowledges) = (vec!["orders".to_owned()], kind.starts_with("XACK"));
+        Sent { write: Write { kind: kind.to_owned(), appends_to, acknowledges }, at: Instant::now() }
     }
 
     fn work(writes: &mut Writes, kind: &str, node: usize) {
@@ -325,5 +354,27 @@ mod tests {
         work(&mut writes, "XADD", 2);
         work(&mut writes, "XACK", 3);
         assert_eq!(writes.node_in_use(), Some(2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rare_write_needs_kills_if_the_checks_depend_on_it() {
+        let mut writes = Writes::default();
+        writes.check_streams("refunds", &["payouts".to_owned()]);
+        let once = |writes: &mut Writes, kind: &str, stream: &str| {
+            writes.confirm(&Write { appends_to: vec![stream.to_owned()], ..sent(kind).write }, 1, false);
+        };
+        let required = |writes: &Writes| Vec::from_iter(writes.kills().into_iter().map(|it| it.write));
+        once(&mut writes, "XADD refunds", "refunds");
+        once(&mut writes, "XADD payouts", "payouts");
+        once(&mut writes, "XACK refunds", "");
+        assert_eq!(required(&writes), ["XACK refunds", "XADD payouts"]);
+        advance(START_MAX).await;
+        once(&mut writes, "XADD refunds", "refunds");
+        once(&mut writes, "XADD log", "log");
+        assert_eq!(required(&writes), ["XACK refunds", "XADD payouts", "XADD refunds"]);
+        once(&mut writes, "EVAL 1 payouts", "payouts");
+        once(&mut writes, "EVAL 2 refunds", "refunds");
+        once(&mut writes, "EVALSHA 3 payouts", "payouts");
+        assert_eq!(required(&writes)[..2], ["EVAL 2 refunds", "EVALSHA 3 payouts"]);
     }
 }

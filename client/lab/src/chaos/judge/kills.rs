@@ -22,7 +22,7 @@ pub(super) fn unless_spared(mut check: ProgramCheck, kills: &[Kills]) -> Program
         }
         Some((least, ..)) => {
             check.counted +=
-                &format!("; at least {} before and after each write", count(least as usize, "kill", "kills"));
+                &format!("; at least {} before and after each regular write", count(least as usize, "kill", "kills"));
             check
         }
     }
@@ -41,7 +41,7 @@ mod tests {
         };
         let passed = judge(&[("SET seen:*", 3, 2), ("XACK orders", 4, 3)]);
         assert_eq!(passed.result, Judgement::Passed);
-        assert_eq!(passed.counted, "9 entries; at least 2 kills before and after each write");
+        assert_eq!(passed.counted, "9 entries; at least 2 kills before and after each regular write");
         let spared = judge(&[("SET seen:*", 3, 0), ("XACK orders", 4, 3)]);
         assert_eq!(spared.result, Judgement::NotJudged);
         assert!(spared.counted.starts_with("the program was never killed after SET seen:*"));

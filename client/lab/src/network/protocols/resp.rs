@@ -97,7 +97,7 @@ fn script(name: &str, text: &[u8], arguments: &[Cow<'_, str>]) -> Option<Write> 
     }
     let key_count = key_count.parse::<usize>().ok()?.min(SCRIPT_KEYS_MAX);
     words.extend(rest.iter().take(key_count).map(|key| key_pattern(key)));
-    Some(Write { kind: words.join(" "), appends_to: rest.iter().map(Cow::to_string).collect() })
+    Some(Write { kind: words.join(" "), appends_to: rest.iter().map(Cow::to_string).collect(), acknowledges: false })
 }
 
 /// The length of the first command, and its words.

@@ -9,20 +9,22 @@ pub(crate) struct Write {
     pub(crate) kind: String,
     /// The streams to which it may append.
     pub(crate) appends_to: Vec<String>,
+    /// Whether it finishes entries: it acknowledges or deletes them.
+    pub(crate) acknowledges: bool,
 }
 
 impl Write {
     pub(super) fn append(command: &str, stream: &str) -> Self {
-        Self { appends_to: vec![stream.to_owned()], ..Self::to_stream(command, stream) }
+        Self { appends_to: vec![stream.to_owned()], acknowledges: false, ..Self::to_stream(command, stream) }
     }
 
     /// A change of a stream that adds no entry, such as an acknowledgement.
     pub(super) fn to_stream(command: &str, stream: &str) -> Self {
-        Self { kind: format!("{command} {}", stream_pattern(stream)), appends_to: Vec::new() }
+        Self { kind: format!("{command} {}", stream_pattern(stream)), appends_to: Vec::new(), acknowledges: true }
     }
 
     pub(super) fn to_value(command: &str, key: &str) -> Self {
-        Self { kind: format!("{command} {}", key_pattern(key)), appends_to: Vec::new() }
+        Self { kind: format!("{command} {}", key_pattern(key)), appends_to: Vec::new(), acknowledges: false }
     }
 
     /// A transaction or a batch. `None` if it has no write.
@@ -32,7 +34,8 @@ impl Write {
         }
         let kinds: BTreeSet<_> = writes.iter().map(|write| write.kind.as_str()).collect();
         let kind = format!("{command}({})", Vec::from_iter(kinds).join(", "));
-        Some(Self { kind, appends_to: writes.into_iter().flat_map(|write| write.appends_to).collect() })
+        let acknowledges = writes.iter().any(|write| write.acknowledges);
+        Some(Self { kind, acknowledges, appends_to: writes.into_iter().flat_map(|write| write.appends_to).collect() })
     }
 }
 
