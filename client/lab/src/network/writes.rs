@@ -74,6 +74,8 @@ struct Counts {
     is_regular: bool,
     /// The checks depend on it, so it needs its kills however rare it is.
     is_checked: bool,
+    /// The node that has confirmed the latest one.
+    node: usize,
     kills_before: u32,
     kills_after: u32,
     /// The watched streams to which it may append, each with whether the reply to such a write was lost.
@@ -149,6 +151,7 @@ impl Writes {
             return;
         }
         let counts = self.kinds.entry(write.kind.clone()).or_default();
+        counts.node = node;
         counts.confirmed += 1;
         counts.confirmed_after_start += u64::from(is_after_start);
         counts.is_regular |= REGULAR_MIN <= counts.confirmed_after_start;
@@ -254,8 +257,12 @@ impl Writes {
         appends().any(|(_, is_lost)| is_lost) && appends().all(|(is_regular, is_lost)| is_lost || !is_regular)
     }
 
-    /// The first of the nodes that got the program's latest writes. That is node 1 if a part of the program knows only `REDIS_URL`.
+    /// Node 1 while any kind of the program's work still goes there, however rarely, because that part may know only `REDIS_URL`.
+    /// Otherwise the first of the nodes that got the program's latest writes.
     pub(crate) fn node_in_use(&self) -> Option<usize> {
+        if self.required().any(|(_, counts)| counts.node == 1) {
+            return Some(1);
+        }
         let latest = *self.last_write.values().max()?;
         self.last_write.iter().find(|(_, at)| latest <= **at + IN_USE).map(|(node, _)| *node)
     }
@@ -376,5 +383,16 @@ mod tests {
         once(&mut writes, "EVAL 2 refunds", "refunds");
         once(&mut writes, "EVALSHA 3 payouts", "payouts");
         assert_eq!(required(&writes)[..2], ["EVAL 2 refunds", "EVALSHA 3 payouts"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_1_is_in_use_until_a_slow_worker_has_left_it() {
+        let mut writes = Writes::default();
+        writes.confirm(&sent("XACK").write, 1, false);
+        advance(10 * IN_USE).await;
+        work(&mut writes, "XADD", 2);
+        assert_eq!(writes.node_in_use(), Some(1));
+        writes.confirm(&sent("XACK").write, 2, false);
+        assert_eq!(writes.node_in_use(), Some(2));
     }
 }
