@@ -147,4 +147,16 @@ mod tests {
         repeat(&Tap::new(&writes, 1, Service::Redis), b"DEL verified:1\n");
         assert_eq!(Vec::from_iter(writes.lock().kills().into_iter().map(|it| it.write)), ["INCR a"]);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_late_reply_to_a_blocking_pop_is_held() {
+        let writes = watched();
+        let tap = Tap::new(&writes, 1, Service::Redis);
+        tap.request(b"LPOP jobs\nBLPOP jobs 0\nLPOP jobs\nBLPOP jobs 0\n", Passage::Prompt);
+        tap.reply(b"+a\r\n+b\r\n", Passage::Prompt);
+        writes.lock().begin_holding(Duration::ZERO);
+        tokio::time::advance(Duration::from_secs(10)).await;
+        assert_eq!(tap.reply(b"+c\r\n", Passage::Prompt), Action::Pass);
+        assert_eq!(tap.reply(b"+d\r\n", Passage::Prompt), Action::HoldAfter(3));
+    }
 }

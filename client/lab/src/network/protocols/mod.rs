@@ -28,7 +28,7 @@ pub(crate) enum Service {
     Other,
 }
 
-/// A write with the time of its request.
+/// A write with the time of its request. The time for which a blocking command has waited is left out.
 #[derive(Debug, Clone)]
 pub(crate) struct Sent {
     pub(crate) write: Write,

@@ -14,6 +14,7 @@ const VALUE_WRITES: &str = "APPEND BITFIELD BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPM
     GETSET HDEL HGETDEL HINCRBY HINCRBYFLOAT HMSET HSET HSETEX HSETNX INCR INCRBY INCRBYFLOAT LINSERT LMOVE LPOP LPUSH LPUSHX LREM \
     LSET MSET MSETNX PSETEX RENAME RENAMENX RPOP RPOPLPUSH RPUSH RPUSHX SADD SET SETBIT SETEX SETNX SETRANGE SMOVE SPOP SREM UNLINK \
     ZADD ZINCRBY ZPOPMAX ZPOPMIN ZREM";
+const BLOCKING_WRITES: [&str; 6] = ["BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN"];
 /// A client that has switched replies off would let the list of its requests grow.
 const UNANSWERED_MAX: usize = 100_000;
 /// The number of its Redis keys that describe a script.
@@ -32,6 +33,8 @@ struct Request {
     write: Option<Sent>,
     /// A script may return null after it has written. Other commands say so that they have done nothing.
     is_script: bool,
+    /// Its client expects a late reply.
+    is_blocking: bool,
 }
 
 impl Protocol for Resp {
@@ -56,7 +59,8 @@ impl Protocol for Resp {
         let write = write.map(Sent::now);
         // In version 3, these get pushed messages instead of a reply.
         if !name.ends_with("SUBSCRIBE") && self.unanswered.len() < UNANSWERED_MAX {
-            self.unanswered.push_back(Request { write: write.clone(), is_script });
+            let is_blocking = BLOCKING_WRITES.contains(&&*name);
+            self.unanswered.push_back(Request { write: write.clone(), is_script, is_blocking });
         }
         Some(Message::new(bytes, write))
     }
@@ -67,7 +71,11 @@ impl Protocol for Resp {
         let is_error = matches!(data, [b'-' | b'!', ..]);
         let is_null = matches!(data, [b'_', ..] | [b'$' | b'*', b'-', ..]);
         let confirmed = request.filter(|request| !is_error && (request.is_script || !is_null));
-        Some(Message::new(bytes, confirmed.and_then(|request| request.write)))
+        let write = confirmed.and_then(|request| {
+            let sent = request.write?;
+            Some(if request.is_blocking { Sent::now(sent.write) } else { sent })
+        });
+        Some(Message::new(bytes, write))
     }
 }
 
