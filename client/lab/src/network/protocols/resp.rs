@@ -27,6 +27,7 @@ pub(super) struct Resp {
     unanswered: VecDeque<Request>,
     /// The writes since MULTI.
     transaction: Option<Vec<Write>>,
+    reply: Progress,
 }
 
 struct Request {
@@ -66,7 +67,7 @@ impl Protocol for Resp {
     }
 
     fn reply(&mut self, data: &[u8]) -> Option<Message> {
-        let bytes = value_bytes(data)?;
+        let bytes = self.reply.value_bytes(data)?;
         let request = if data.starts_with(b">") { None } else { self.unanswered.pop_front() };
         let is_error = matches!(data, [b'-' | b'!', ..]);
         let is_null = matches!(data, [b'_', ..] | [b'$' | b'*', b'-', ..]);
@@ -125,21 +126,35 @@ fn command(data: &[u8]) -> Option<(usize, Vec<&[u8]>)> {
     Some((data.len() - rest.len(), words))
 }
 
-/// The length of the first value, with all that it contains.
-fn value_bytes(data: &[u8]) -> Option<usize> {
-    let (mut rest, mut values_left) = (data, 1_usize);
-    while 0 < values_left {
-        let (header, body) = line(rest)?;
-        (rest, values_left) = (body, values_left - 1);
-        let (marker, length) = header.split_first()?;
-        match (marker, number(length)) {
-            (b'$' | b'=' | b'!', Some(length)) => rest = body.get(length..)?.get(2..)?,
-            (b'*' | b'~' | b'>', Some(items)) => values_left = values_left.checked_add(items)?,
-            (b'%', Some(pairs)) => values_left = values_left.checked_add(pairs.checked_mul(2)?)?,
-            _ => {}
+/// How much of an incomplete value has been read. A large reply arrives in many parts, and must not be read again for each.
+#[derive(Default)]
+struct Progress {
+    bytes: usize,
+    /// The values that follow the next one.
+    further_values: usize,
+}
+
+impl Progress {
+    /// The length of the first value, with all that it contains. After `None`, the next `data` must begin with the same bytes.
+    fn value_bytes(&mut self, data: &[u8]) -> Option<usize> {
+        loop {
+            let (header, mut rest) = line(data.get(self.bytes..)?)?;
+            let (marker, length) = header.split_first()?;
+            let mut values_left = self.further_values;
+            match (marker, number(length)) {
+                (b'$' | b'=' | b'!', Some(length)) => rest = rest.get(length..)?.get(2..)?,
+                (b'*' | b'~' | b'>', Some(items)) => values_left = values_left.checked_add(items)?,
+                (b'%', Some(pairs)) => values_left = values_left.checked_add(pairs.checked_mul(2)?)?,
+                _ => {}
+            }
+            let bytes = data.len() - rest.len();
+            if values_left == 0 {
+                *self = Self::default();
+                return Some(bytes);
+            }
+            *self = Self { bytes, further_values: values_left - 1 };
         }
     }
-    Some(data.len() - rest.len())
 }
 
 /// The first line without its end, and the rest.
@@ -150,4 +165,18 @@ fn line(data: &[u8]) -> Option<(&[u8], &[u8])> {
 
 fn number(digits: &[u8]) -> Option<usize> {
     str::from_utf8(digits).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_complete_values_of_a_reply_are_not_read_again() {
+        let mut progress = Progress::default();
+        assert_eq!(progress.value_bytes(b"*2\r\n:1\r\n$2\r\na"), None);
+        // The first 8 bytes are overwritten, so reading them again would give another length.
+        assert_eq!(progress.value_bytes(b"........$2\r\nab\r\n"), Some(16));
+        assert_eq!(progress.value_bytes(b":1\r\n"), Some(4));
+    }
 }
