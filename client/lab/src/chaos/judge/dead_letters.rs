@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::{StreamExt, TryStreamExt};
 use millstream_client::{Client, DeadLetter, Error, Range};
-use millstream_timeline::{Case, Fault, Finding, ProgramCheck};
+use millstream_timeline::{Case, Fault, Finding, Judgement, ProgramCheck};
 use millstream_workload::history::GroupName;
 
 use super::cases::{CASES_MAX, between, case, cause, count};
@@ -65,6 +65,15 @@ pub(super) async fn check(
     Ok(ProgramCheck::judged(name(allowed), counted, Some(finding)))
 }
 
+/// What a run without the option reports. The absence of dead letters alone must not let a program pass, but no program passes if
+/// they cannot be counted, which the error then says.
+pub(super) fn unless_clean(check: Result<ProgramCheck, ProgramCheck>) -> Option<ProgramCheck> {
+    match check {
+        Ok(check) => (check.result == Judgement::Failed).then_some(check),
+        Err(unread) => Some(unread),
+    }
+}
+
 fn case_of(letter: &DeadLetter, lease: Duration, faults: &[Fault], now_ms: u64) -> Case {
     // The server gives a dead letter an id with the time of this machine.
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -74,4 +83,20 @@ fn case_of(letter: &DeadLetter, lease: Duration, faults: &[Fault], now_ms: u64) 
     let (waited_ms, likely) = if letter.reason == "lease expired" { (lease.as_millis() as u64, KILL) } else { (0, "") };
     let searched = between(at_ms.saturating_sub(RECOVERY_MS + waited_ms), at_ms);
     Case { fault: cause(faults, searched, likely), ..case(subject, [letter.original_id], period) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_the_option_only_dead_letters_and_read_errors_are_reported() {
+        let result = |check| unless_clean(check).map(|it| it.result);
+        let not_judged = |reason: &str| ProgramCheck::not_judged(name(0), reason.to_owned());
+        let finding = Finding { problem: String::new(), advice: String::new(), cases: Vec::new() };
+        assert_eq!(result(Ok(ProgramCheck::judged(name(0), String::new(), None))), None);
+        assert_eq!(result(Ok(not_judged("the program has no group"))), None);
+        assert_eq!(result(Ok(ProgramCheck::judged(name(0), String::new(), Some(finding)))), Some(Judgement::Failed));
+        assert_eq!(result(Err(not_judged("the lab cannot read"))), Some(Judgement::NotJudged));
+    }
 }

@@ -138,8 +138,7 @@ impl Judge<'_> {
             let check = dead.unwrap_or_else(unread(dead_letters::name(allowed)));
             checks.push(unless_untested(check, without_fault.or(abandoned.as_deref())));
         } else {
-            // The absence of dead letters alone must not let a program pass.
-            checks.extend(dead.ok().filter(|check| check.result == Judgement::Failed));
+            checks.extend(dead_letters::unless_clean(dead.map_err(unread(dead_letters::name(allowed)))));
         }
         if *nothing_pending {
             let name = "--nothing-pending".to_owned();
