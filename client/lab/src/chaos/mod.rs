@@ -166,7 +166,7 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
     if let Some(program) = &mut timeline.program
         && starvation.is_some()
     {
-        judge::withhold(&mut program.checks);
+        judge::withhold(&mut program.checks, run.scenario.is_some());
         program.starvation = starvation;
     }
     let is_kept = cluster.options.data_dir.is_some() || timeline.checks.iter().any(|check| check.failure.is_some());

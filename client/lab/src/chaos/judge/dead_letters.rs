@@ -11,11 +11,13 @@ use millstream_workload::history::GroupName;
 use super::cases::{CASES_MAX, between, case, cause, count};
 use crate::chaos::killer::KILL;
 
+pub(super) const OPTION: &str = "--max-dead-letters";
+
 /// A worker that gives an entry up during a fault can tell the cluster only after that fault.
 const RECOVERY_MS: u64 = 2_000;
 
 pub(super) fn name(allowed: u64) -> String {
-    format!("--max-dead-letters {allowed}")
+    format!("{OPTION} {allowed}")
 }
 
 /// `now_ms` is the time since the start of the run.

@@ -369,10 +369,12 @@ fn unless_untested(check: ProgramCheck, reason: Option<&str>) -> ProgramCheck {
 }
 
 /// Takes back the results of the checks after the machine has starved the run: a slow program looks broken, and it meets too few faults
-/// to show that it is correct. Only a successful exit still counts.
-pub(super) fn withhold(checks: &mut [ProgramCheck]) {
+/// to show that it is correct. A successful exit still counts. So do few enough dead letters in a scenario, whose faults the user has
+/// chosen.
+pub(super) fn withhold(checks: &mut [ProgramCheck], has_scenario: bool) {
     for check in checks {
-        if check.name != MUST_EXIT || check.result != Judgement::Passed {
+        let may_pass = check.name == MUST_EXIT || (has_scenario && check.name.starts_with(dead_letters::OPTION));
+        if !may_pass || check.result != Judgement::Passed {
             *check = ProgramCheck::not_judged(check.name.clone(), "the machine was overloaded".to_owned());
         }
     }
@@ -386,4 +388,21 @@ pub(super) async fn last_ids(client: &Client, groups: Vec<GroupName>) -> BTreeMa
         (stream, id)
     };
     join_all(streams.into_iter().map(last_id)).await.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overloaded_run_accepts_allowed_dead_letters_only_in_a_scenario() {
+        let results = |has_scenario| {
+            let names = [MUST_EXIT.to_owned(), dead_letters::name(20), "--nothing-pending".to_owned()];
+            let mut checks = names.map(|name| ProgramCheck::judged(name, String::new(), None));
+            withhold(&mut checks, has_scenario);
+            checks.map(|check| check.result == Judgement::Passed)
+        };
+        assert_eq!(results(true), [true, true, false]);
+        assert_eq!(results(false), [true, false, false]);
+    }
 }
