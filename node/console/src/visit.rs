@@ -109,7 +109,7 @@ impl Console {
         shown.await.unwrap_or_else(|failure| {
             visit.report(&failure);
             let is_live = !is_post && matches!(failure.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::NOT_FOUND);
-            let undo = visit.undo_link().filter(|_| failure.status == StatusCode::NOT_FOUND);
+            let undo = if failure.status == StatusCode::NOT_FOUND { visit.undo_link() } else { None };
             (failure.status, render(&FailurePage { frame: &visit.frame, failure: &failure, is_live, undo }))
                 .into_response()
         })

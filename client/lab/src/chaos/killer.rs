@@ -43,7 +43,7 @@ impl Killer<'_> {
                 () = self.until_held(end) => None,
             };
             let held = network.writes.lock().end_holding();
-            let Some(moment) = held.filter(|_| exit.is_none()) else {
+            let (Some(moment), None) = (held, &exit) else {
                 network.release.notify_waiters();
                 return Ok(exit);
             };

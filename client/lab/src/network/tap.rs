@@ -40,7 +40,7 @@ pub(super) struct Tap<'a> {
 
 impl<'a> Tap<'a> {
     pub(super) fn new(writes: &'a Mutex<Writes>, node: usize, service: Service) -> Self {
-        let process = writes.lock().process().filter(|_| matches!(service, Service::Api | Service::Redis));
+        let process = if matches!(service, Service::Api | Service::Redis) { writes.lock().process() } else { None };
         Self { writes, node, reader: process.map(|process| (process, Mutex::new(Reader::new(service)))) }
     }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::protocols::{Sent, Write};
 
-/// Further kinds are ignored. Only ids that are not recognised as such make so many.
+/// Further kinds of writes are ignored. A program has this many only if the lab mistakes the ids in its Redis keys for names.
 const KINDS_MAX: usize = 10_000;
 /// Each process first works for a random time up to this one, in which nothing is held. So the kills meet different entries.
 pub(crate) const START_MAX: Duration = Duration::from_millis(500);

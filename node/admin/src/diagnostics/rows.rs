@@ -34,7 +34,9 @@ impl<Column: Compare<Row>, Row> FirstRows<Column, Row> {
             if is_descending { column.compare(right, left) } else { column.compare(left, right) }
         };
         let kept_max = skipped.saturating_add(count);
-        if let Some(last) = self.kept.last().filter(|_| self.kept.len() == kept_max) {
+        if self.kept.len() == kept_max
+            && let Some(last) = self.kept.last()
+        {
             rows.retain(|row| compare(row, last).is_lt());
         }
         self.kept.extend(rows);

@@ -60,7 +60,7 @@ impl Action {
         })
     }
 
-    /// Whether only the state of this node keeps the action from undoing what somebody else has done.
+    /// Whether the action checks this node's state for another user's change, so that this state must be up to date.
     pub(super) fn needs_current_state(self) -> bool {
         matches!(
             self,

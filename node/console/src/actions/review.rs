@@ -141,7 +141,10 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
     let beyond = amounts.into_iter().max_by_key(|amount| amount.number()).unwrap_or(Amount::Exactly(0));
     let length = text::number(info.length);
     let mut sentences = vec![format!("This deletes {} of {length}.", entries(beyond))];
-    let Some(position) = admin.read_by_all(stream).filter(|_| 0 < beyond.number()) else { return Ok(sentences) };
+    if beyond.number() == 0 {
+        return Ok(sentences);
+    }
+    let Some(position) = admin.read_by_all(stream) else { return Ok(sentences) };
     let read = admin.count_entries(stream, EntryId::MIN, position).await?;
     let is_unread = read.number() < beyond.number() && !matches!(read, Amount::MoreThan(_));
     let spares = matches!(limits.references, References::Acked | References::Spare);

@@ -132,7 +132,7 @@ fn take_messages(
     while end < buffer.len()
         && let Some(message) = read(&buffer[end..])
     {
-        let separable_from = end.checked_sub(part_start).filter(|_| message.is_separable);
+        let separable_from = if message.is_separable { end.checked_sub(part_start) } else { None };
         end += message.bytes;
         let position = Position { last_byte: end.saturating_sub(part_start + 1), separable_from };
         writes.extend(message.write.map(|write| (position, write)));
