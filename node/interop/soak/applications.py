@@ -15,7 +15,7 @@ from servers import eventually
 from sites import Sites
 
 WORKERS = 2
-KEYS = "~jobs ~dead ~events ~bull:* ~orders ~invoices ~accounts ~codes ~expired"
+KEYS = "~jobs ~dead ~events ~bull:* ~orders ~invoices ~accounts ~codes ~expired ~prices ~hooks ~receipts"
 
 
 class Applications:

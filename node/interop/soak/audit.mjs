@@ -47,5 +47,8 @@ await readTicks();
 for await (const { id, fields } of client.range('expired')) {
   record('code expired', Number(fields.number), Number(id.split('-')[0]) - Number(fields.deadline));
 }
+for await (const { id } of client.range('prices')) record('price found', id);
+for await (const { id, fields } of client.range('hooks')) record('webhook found', Number(fields.body), id);
+for await (const { fields } of client.range('receipts')) record('receipt', fields.numbers.split(' ').map(Number));
 for await (const { id } of client.range('team:uploads')) record('upload found', id);
 process.exit();

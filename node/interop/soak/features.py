@@ -16,11 +16,15 @@ class Features:
     def start(self) -> None:
         cli = self.sites.cli
         cli("key-field", "accounts", "account")
+        cli("key-field", "prices", "product")
+        cli("compact", "prices", "--keep=1", "--tombstone=deleted=yes", "--tombstone-lifetime=5s")
         cli("schedule", "repeat", "ticks", "interval", "period-ms=1000", "--every=1s")
         cli("schedule", "repeat", "ticks", "cron", "period-ms=5000", "--cron=*/5 * * * * *")
         cli("quota", "set", "team:", f"--max-bytes={QUOTA_BYTES}")
         self.applications.start_producer("accounts", ERASED_ACCOUNT)
         self.applications.start_producer("codes")
+        self.applications.start_producer("prices")
+        self.applications.start_producer("webhooks")
         self.applications.start_producer("team", **self.applications.add_user("team", "~team:*"))
 
     def erase(self) -> None:

@@ -31,6 +31,9 @@ RETRYABLE = re.compile(
     r"|^Error: (?:\w+ )?(ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT)"
     r"|^Error: (Socket timeout|Command timed out|Connection is closed|All sentinels are unreachable|Client network socket)"
     r"|^(MaxRetriesPerRequestError)"
+    # Webhooks and feeds: an unknown outcome, an invitation to try again, or a lost connection.
+    r"|^Error: (HTTP 50[04]|HTTP \d+ with Retry-After)|^Error: (feed problem): .*\"unavailable\""
+    r"|^TypeError: (fetch failed|terminated)|^(TimeoutError)"
     # A lease has expired, or ioredis has repeated a completion whose reply was lost. The queue retries an unfinished job.
     r"|^Error: (Missing key|Missing lock|could not renew lock) for job|^MillstreamError: .*(lease)"
 )

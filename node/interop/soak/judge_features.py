@@ -2,13 +2,15 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from math import inf
 
 from ledger import APPLICATIONS, QUOTA_BYTES, SCHEDULES, Ledger
 
 # The age of a schedule's newest tick at the audit, in addition to its period.
 TICK_DELAY_MS_MAX = 30_000
+# What half a minute adds to the compacted stream.
+UNCOMPACTED_ENTRIES_MAX = 120
 
 # A name, its figures, and whether they are acceptable.
 Row = tuple[str, str, bool]
@@ -98,6 +100,35 @@ def judge_quota(ledger: Ledger) -> Iterator[Row]:
     yield none_of("team: others that stopped with it", stopped)
 
 
+def judge_compaction(ledger: Ledger) -> Iterator[Row]:
+    changes = ledger.facts["price set"]
+    acknowledged = {entry for _, _, entry, _ in changes}
+    found = {entry for _, entry in ledger.facts["price found"]}
+    last = {product: (entry, is_deleted) for _, product, entry, is_deleted in changes}
+    yield "prices", f"{len(changes):,} changes, {len(found):,} entries left", 0 < len(found) <= len(last) + UNCOMPACTED_ENTRIES_MAX
+    yield none_of("prices: lost", [product for product, (entry, is_deleted) in last.items() if not is_deleted and entry not in found])
+    # A reader would take an earlier price for the present one.
+    without_tombstone = {product for product, (entry, is_deleted) in last.items() if is_deleted and entry not in found}
+    revived = {product for _, product, entry, _ in changes if product in without_tombstone and entry in found}
+    yield none_of("prices: back after their deletion", revived)
+    yield none_of("prices: stored but not acknowledged", found - acknowledged)
+    yield none_of("prices: missed by the group", acknowledged - {entry for _, entry in ledger.facts["price seen"]})
+
+
+def judge_webhooks(ledger: Ledger) -> Iterator[Row]:
+    sent, stored, fed = ([(number, entry) for _, number, entry in ledger.facts[f"webhook {kind}"]] for kind in ("sent", "found", "fed"))
+    yield "webhooks", f"{len(sent):,} acknowledged", bool(sent)
+    yield none_of("webhooks: lost, or stored twice", set(sent) ^ set(stored))
+    differences = [place for place, (entry, event) in enumerate(zip_longest(stored, fed)) if entry != event]
+    yield none_of("feed: events that differ from the stream", differences)
+    receipts = [numbers for _, numbers in ledger.facts["receipt"]]
+    counts = Counter(number for numbers in receipts for number in numbers)
+    largest = max(map(len, receipts), default=0)
+    yield "receipts", f"{len(receipts):,}, for up to {largest} webhooks each", largest > 1
+    yield none_of("receipts: lost or repeated", [number for number, _ in sent if counts[number] != 1])
+
+
 def judge_features(ledger: Ledger) -> Iterator[Row]:
-    for judge in (judge_upgrade, judge_results, judge_accounts, judge_ticks, judge_expiry, judge_quota):
+    judges = (judge_upgrade, judge_results, judge_accounts, judge_ticks, judge_expiry, judge_quota, judge_compaction, judge_webhooks)
+    for judge in judges:
         yield from judge(ledger)

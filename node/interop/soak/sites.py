@@ -141,8 +141,8 @@ class Sites:
         security, login = launcher.secure(folder / "certs")
         token = folder / "certs/metrics-token"
         token.write_text(METRICS_TOKEN)
-        # A variable, because the last release refuses the flag for the token.
-        launcher.ENVIRONMENT.update(login, MILLSTREAM_METRICS_TOKEN_FILE=str(token))
+        # Variables, because the last release refuses these flags.
+        launcher.ENVIRONMENT.update(login, MILLSTREAM_METRICS_TOKEN_FILE=str(token), MILLSTREAM_HTTP_API="true")
         flags, url = [*security, *self.store.flags, *LIMITS], self.store.url
         self.first = FirstSite(stack, folder / "first", [*flags, f"--archive={url}/first"])
         eventually("a base", lambda: any(status["bases"] for status in self.first.cli("archive", "status", code=None)))

@@ -5,7 +5,17 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from judge import Step, judge_alerts, judge_errors, judge_full_disks, judge_jobs, judge_pauses
-from judge_features import Row, judge_accounts, judge_expiry, judge_quota, judge_results, judge_ticks, judge_upgrade
+from judge_features import (
+    Row,
+    judge_accounts,
+    judge_compaction,
+    judge_expiry,
+    judge_quota,
+    judge_results,
+    judge_ticks,
+    judge_upgrade,
+    judge_webhooks,
+)
 from ledger import APPLICATIONS, QUEUES, QUOTA_BYTES, Ledger
 from trends import Periods, judge_latencies, judge_resources
 
@@ -58,6 +68,10 @@ class JudgeTest(unittest.TestCase):
             (200, "NotFoundError: no such group", 1),
             (200, "Error: Missing key for job 7", 0),
             (800, "Error: Missing key for job 7", 1),
+            (200, "Error: HTTP 503 with Retry-After: {}", 0),
+            (200, "Error: HTTP 400: {}", 1),
+            (200, 'Error: feed problem: {"code":"unavailable"}', 0),
+            (200, 'Error: feed trimmed: {"trimmedId":"5-0"}', 1),
         ]:
             self.assertEqual(len(violations(judge_errors(ledger((at, "error", "bullmq", text)), [FAULT]))), count, text)
 
@@ -195,3 +209,34 @@ class FeaturesTest(unittest.TestCase):
         self.assertEqual(found(refusal, uploads=1), ["team: accepted"])
         self.assertEqual(found(refusal, (SECONDS, "upload found", 8)), ["team: lost, or stored although refused"])
         self.assertEqual(found((SECONDS, "over quota")), ["team: others that stopped with it"])
+
+    def test_compaction(self) -> None:
+        def found(kept: Iterable[int], seen: int = 200) -> list[str]:
+            # The entries 0 to 197 are prices of "a". The entry 198 is a price of "b", and 199 deletes it.
+            changes = [(0, "price set", "a" if entry < 198 else "b", entry, entry == 199) for entry in range(200)]
+            reads = [*((1, "price seen", entry) for entry in range(seen)), *((2, "price found", entry) for entry in kept)]
+            return violations(judge_compaction(ledger(*changes, *reads)))
+
+        for kept in ([197], [197, 199], [196, 197, 198, 199]):
+            self.assertEqual(found(kept), [])
+        self.assertEqual(found(range(200)), ["prices"])
+        self.assertEqual(found([196, 199]), ["prices: lost"])
+        self.assertEqual(found([197, 198]), ["prices: back after their deletion"])
+        self.assertEqual(found([197, 200]), ["prices: stored but not acknowledged"])
+        self.assertEqual(found([197], seen=199), ["prices: missed by the group"])
+
+    def test_webhooks(self) -> None:
+        first, second, copy = (0, "1-0"), (1, "2-0"), (1, "3-0")
+
+        def found(stored: Any = (first, second), fed: Any = (first, second), receipts: Any = ([0, 1],)) -> list[str]:
+            kinds = {"sent": (first, second), "found": stored, "fed": fed}
+            records = [(0, f"webhook {kind}", *webhook) for kind, webhooks in kinds.items() for webhook in webhooks]
+            return violations(judge_webhooks(ledger(*records, *((0, "receipt", numbers) for numbers in receipts))))
+
+        self.assertEqual(found(), [])
+        for stored in ([first], [first, second, copy]):
+            self.assertEqual(found(stored, stored), ["webhooks: lost, or stored twice"])
+        for fed in ([first], [second, first], [first, first, second]):
+            self.assertEqual(found(fed=fed), ["feed: events that differ from the stream"])
+        self.assertEqual(found(receipts=[[0], [1]]), ["receipts"])
+        self.assertEqual(found(receipts=[[0, 1], [1]]), ["receipts: lost or repeated"])
