@@ -117,6 +117,15 @@ impl StateMachine {
         if !matches!(prepared, Prepared::Part) || millstream_streams::mutant!(CheckpointWithinParts) {
             machine.last_complete = Some(entry.log_id);
         }
+        let guards = match &prepared {
+            Prepared::Command(_, decoded) => self.shared.watch.guards().affected_by(Some(&decoded.proposal().command)),
+            Prepared::Applied(..) => self.shared.watch.guards().affected_by(None),
+            Prepared::Failed(_) | Prepared::Nothing | Prepared::Part => Vec::new(),
+        };
+        // The command may revert a change that no command has named, such as a new stream of dead letters.
+        for guard in &guards {
+            guard.check(&machine.state);
+        }
         let applied = match prepared {
             Prepared::Command(proposal, decoded) => {
                 let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, has_client)?;
@@ -137,6 +146,9 @@ impl StateMachine {
                 None
             }
         };
+        for guard in &guards {
+            guard.check(&machine.state);
+        }
         let payload = if let LogPayload::Normal(proposal) = &entry.payload { &proposal.0[..] } else { &[] };
         self.shared.world.probe.applied_payload(index, term, payload);
         if let LogPayload::Membership(membership) = entry.payload {

@@ -3,6 +3,7 @@
 //! Each function takes the lock of the state once. Its result may be outdated, unless the caller has passed a
 //! [barrier](crate::Service::barrier).
 
+use millstream_node_watch::WatchedKeys;
 use millstream_streams::{
     ClusterLimits, Command, ConsumerName, EntryId, GroupName, Guard, Key, KeyspaceEvents, ReadGroup, Refusal,
     RequestKeyMemory, State, StreamName,
@@ -121,17 +122,21 @@ impl LocalNode<'_> {
     }
 
     /// Adds a guard for each key that has none (WATCH). It holds until the key changes.
-    pub fn add_guards(self, guards: &mut Vec<Guard>, keys: Vec<Key>) {
+    pub fn add_guards(self, watched: &mut WatchedKeys, keys: Vec<Key>) {
         let clock = &self.0.replica.world().clock;
         self.with_state(|state| {
             let now_ms =
                 if millstream_streams::mutant!(WatchExpiresLocally) { clock.wall_ms() } else { state.clock_ms() };
             for key in keys {
-                if guards.iter().all(|guard| *guard.key() != key) {
-                    guards.push(state.watch(key, now_ms));
-                }
+                watched.add(state.watch(key, now_ms));
             }
         });
+    }
+
+    /// Returns true if a watched key has changed, even if the change was reverted.
+    pub fn have_changed(self, watched: &WatchedKeys) -> bool {
+        // This check would hide that planted bug.
+        !millstream_streams::mutant!(WatchExpiresLocally) && self.with_state(|state| watched.have_changed(state))
     }
 
     pub fn guards_hold(self, guards: &[Guard]) -> bool {

@@ -39,6 +39,20 @@ async fn when_served(cluster: &Cluster, node: u64, line: &str) -> String {
 }
 
 #[test]
+fn a_worker_of_bullmq_that_completes_a_job_is_disconnected_instead_of_getting_an_error() {
+    let mut cluster = Cluster::start(3, waiting(Duration::from_secs(1)));
+    let (survivor, others) = follower_and_others(&cluster);
+    let completion = "EVAL return(1) 3 bull:mail:active bull:mail:stalled bull:mail:completed";
+    assert_eq!(run(when_served(&cluster, survivor, completion)), ":1");
+    others.iter().for_each(|id| cluster.kill(*id));
+    cluster.eventually("a node without a leader", || cluster.status(survivor).leader_id.is_none().then_some(()));
+
+    let addition = "EVAL return(1) 2 bull:mail:wait bull:mail:completed";
+    assert_eq!(run(Redis::connect(&cluster, survivor).ask(addition)), CLUSTERDOWN);
+    assert_eq!(run(Redis::connect(&cluster, survivor).ask(completion)), "closed");
+}
+
+#[test]
 fn the_requests_of_a_pipeline_share_one_deadline() {
     let mut cluster = Cluster::start(3, waiting(Duration::from_secs(1)));
     let (survivor, others) = follower_and_others(&cluster);

@@ -127,6 +127,35 @@ fn exec_fails_if_a_watched_key_has_changed() {
 }
 
 #[test]
+fn exec_fails_if_a_change_of_a_watched_key_was_reverted() {
+    let cluster = Cluster::start(3, with_resp);
+    let leader = cluster.leader();
+    run(async {
+        let mut other = Redis::connect(&cluster, leader);
+        for node in [leader, leader % 3 + 1] {
+            let mut client = Redis::connect(&cluster, node);
+            for (watched, change, reversal, holds) in [
+                ("jobs", "ZADD jobs 1 first", "ZREM jobs first", false),
+                ("jobs", "EVAL redis.call('RPUSH',KEYS[1],1) 1 jobs", "LPOP jobs", false),
+                ("jobs", "XADD jobs * a b", "FLUSHALL", false),
+                ("s", "RENAME s jobs", "RENAME jobs s", false),
+                ("s", "EXPIRE s 1000", "PERSIST s", false),
+                ("jobs", "SET other 1", "DEL other jobs", true),
+            ] {
+                other.ask("XADD s * a b").await;
+                assert_eq!(client.ask(&format!("WATCH {watched}")).await, "OK");
+                for command in [change, reversal] {
+                    let reply = other.ask(command).await;
+                    assert!(!reply.starts_with('-'), "{command}: {reply}");
+                }
+                let replies = client.ask_all(&["MULTI", "DEL done", "EXEC"]).await;
+                assert_eq!(replies[2], if holds { "[:0]" } else { "nil[]" }, "{change} at node {node}");
+            }
+        }
+    });
+}
+
+#[test]
 fn a_command_that_cannot_be_queued_aborts_the_transaction() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

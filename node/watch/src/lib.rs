@@ -15,12 +15,15 @@
 //!
 //! A subscriber of pub/sub registers in `channels`, and gets its messages through a `mailbox`.
 //!
+//! A Redis client registers the keys of its WATCH in `guards`.
+//!
 //! This crate starts no task, reads no clock and does not know Raft. To cancel a wait, drop the waiter.
 
 mod attempts;
 mod channels;
 mod demand;
 mod group_waiter;
+mod guards;
 mod mailbox;
 mod offers;
 mod permits;
@@ -35,6 +38,7 @@ pub use attempts::Attempt;
 pub use channels::{Channels, Subscriber};
 pub use demand::{Awaited, Demand, Offer};
 pub use group_waiter::GroupWaiter;
+pub use guards::{ClientGuard, Guards, WatchedKeys};
 pub use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
 pub use offers::Unapplied;
 pub use permits::{Full, Permit};

@@ -8,6 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::channels::Channels;
+use super::guards::Guards;
 use super::permits::Permits;
 use super::places::Places;
 use super::queues::Queues;
@@ -19,6 +20,7 @@ pub struct Watch {
     // Held for map operations only, never across an await.
     waiting: Mutex<Waiting>,
     channels: Arc<Channels>,
+    guards: Arc<Guards>,
 }
 
 #[derive(Debug, Default)]
@@ -35,7 +37,7 @@ impl Watch {
     /// `calls_max` limits the waiting calls of this node's clients.
     pub fn new(calls_max: usize) -> Arc<Self> {
         let permits = Arc::new(Permits::new(calls_max));
-        Arc::new(Self { permits, waiting: Mutex::default(), channels: Arc::default() })
+        Arc::new(Self { permits, waiting: Mutex::default(), channels: Arc::default(), guards: Arc::default() })
     }
 
     /// The permits for waiting calls.
@@ -46,6 +48,11 @@ impl Watch {
     /// The subscriptions of this node.
     pub fn channels(&self) -> &Arc<Channels> {
         &self.channels
+    }
+
+    /// The guards of the clients that have sent WATCH to this node.
+    pub fn guards(&self) -> &Arc<Guards> {
+        &self.guards
     }
 
     /// Wakes the waiters that these changes concern. To be called after the changes were applied, in log order.
@@ -79,6 +86,7 @@ impl Watch {
     /// does not contain the messages of the entries that it replaces.
     pub fn notify_all(&self) {
         self.channels.close_all();
+        self.guards.fail_all();
         let mut waiting = self.waiting();
         for notify in waiting.readers.values().flat_map(BTreeMap::values) {
             notify.notify_one();

@@ -103,8 +103,9 @@ pub(crate) async fn install(
     shared.set_checkpoint(meta.clone());
     shared.refresh_identities();
     shared.world.probe.mark("snapshot_installed");
-    shared.applied.send_replace(index);
+    // First, so that a transaction that waits for this index finds its guards failed.
     shared.watch.notify_all();
+    shared.applied.send_replace(index);
     tracing::info!(index, swapped_us = started.elapsed().as_micros(), "installed a snapshot");
     // It takes long to free a state of millions of entries, and to close and remove a store of gigabytes.
     let world = shared.world.clone();

@@ -15,7 +15,9 @@
 //! - [`deliveries`]: which consumer has sent an XNACK.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
 //! - [`debezium`]: the replies that Debezium's sink needs.
+//! - [`bullmq`]: why the workers of BullMQ are disconnected instead of getting some errors.
 
+mod bullmq;
 mod deadline;
 mod debezium;
 mod deliveries;
@@ -46,10 +48,11 @@ use millstream_node_access::{Caller, Denied, Protocol};
 use millstream_node_config::RespOptions;
 use millstream_node_service as service;
 use millstream_node_service::Unavailable;
+use millstream_node_watch::WatchedKeys;
 use millstream_node_world::{BoxedIo, return_to_runtime};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard, Refusal};
+use millstream_streams::{ClusterLimit, DEFAULT_DB, Refusal};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -123,8 +126,8 @@ pub(crate) struct Connection {
     pub(crate) db: u8,
     pub(crate) replies: Replies,
     pub(crate) multi: Option<Multi>,
-    /// The keys that WATCH names.
-    pub(crate) watched: Vec<Guard>,
+    /// `None` until WATCH names a key.
+    pub(crate) watched: Option<WatchedKeys>,
     /// `None` without subscriptions.
     subscriptions: Option<Box<Subscriptions>>,
     /// The authenticated user, or the reason why the connection has none.
@@ -137,6 +140,8 @@ pub(crate) struct Connection {
     deadline: Deadline,
     /// `None` unless the client is Debezium's sink.
     pub(crate) debezium: Option<DebeziumSink>,
+    /// The client has sent the script with which BullMQ completes a job.
+    is_bullmq_worker: bool,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
     /// No command has been executed yet.
@@ -146,7 +151,7 @@ pub(crate) struct Connection {
     lacks_reply: bool,
     /// It closes because its user may not have it.
     pub(crate) is_refused: bool,
-    /// The node has ended a blocking call, which the client will repeat as soon as the connection closes.
+    /// The node has ended a call that the client will repeat as soon as the connection closes.
     delays_closing: bool,
     /// Approximate bytes held by the current requests and their replies.
     pub(crate) current_bytes: usize,
@@ -178,7 +183,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         db: DEFAULT_DB,
         replies: Replies::On,
         multi: None,
-        watched: Vec::new(),
+        watched: None,
         subscriptions: None,
         users_at: server.service.node().users_changed_at(),
         caller: server.service.accounts().anonymous(),
@@ -186,6 +191,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         deliveries: Deliveries::default(),
         deadline: Deadline::default(),
         debezium: None,
+        is_bullmq_worker: false,
         barrier: None,
         is_new: true,
         closing: false,
@@ -280,7 +286,7 @@ impl Connection {
 
     /// Returns true if the client would lose nothing but its connection. One without a user has nothing to lose.
     fn is_idle(&self) -> bool {
-        let has_state = self.subscriptions.is_some() || self.multi.is_some() || !self.watched.is_empty();
+        let has_state = self.subscriptions.is_some() || self.multi.is_some() || self.watched.is_some();
         !has_state && !self.wire.has_unsent() && self.wire.is_between_requests() || self.caller.is_err()
     }
 
@@ -342,6 +348,10 @@ impl Connection {
         if reply.is_error() {
             self.count_error(&reply);
             advised = self.note_hold(&reply);
+            if self.is_bullmq_worker && (advised.is_some() || errors::is_unavailable(&reply)) {
+                (self.closing, self.lacks_reply, self.delays_closing) = (true, true, true);
+                return;
+            }
             if let (Some(sink), Resp::Error(error)) = (&mut self.debezium, advised.as_ref().unwrap_or(&reply)) {
                 advised = Some(sink.fail_batch(error, &self.client.address()));
             }

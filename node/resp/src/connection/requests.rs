@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::debezium::DebeziumSink;
 use super::pipeline::{Pipeline, Request, Work};
-use super::{Connection, unauthenticated_bounds};
+use super::{Connection, bullmq, unauthenticated_bounds};
 use crate::errors;
 use crate::protocol::request::{Bounds, ProtocolError};
 
@@ -145,6 +145,9 @@ impl Connection {
         if found.name == "client|setname" {
             self.debezium = DebeziumSink::detect(&arguments);
         }
+        if !self.is_bullmq_worker {
+            self.is_bullmq_worker = bullmq::completes_job(found, &arguments);
+        }
         let names = (found.command, found.subcommand);
         let began = Instant::now();
         self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
@@ -183,7 +186,9 @@ impl Connection {
             }
             // It begins a batch, so it must wait for the end of the previous one.
             Ok(ping @ Call::Local(Local::Ping)) if self.debezium.is_some() => Ok(Work::Call(ping)),
-            Ok(Call::Local(Local::Exec)) if self.permits_queued() => self.end_multi().map(Work::Transaction),
+            Ok(Call::Local(Local::Exec)) if self.watched.is_none() && self.permits_queued() => {
+                self.end_multi().map(Work::Transaction)
+            }
             Ok(Call::Local(local)) => {
                 self.answer_at_once(local, &arguments).map_or(Ok(Work::Call(Call::Local(local))), Err)
             }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use millstream_node_access::RefusedIn;
 use millstream_node_service::{self as service};
+use millstream_node_watch::WatchedKeys;
 use millstream_node_world::leave_runtime_if_slow;
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, ENTRY_REPLY_BYTES_MAX};
@@ -224,7 +225,7 @@ impl Connection {
     }
 
     pub(crate) fn unwatch(&mut self) -> Resp {
-        self.watched.clear();
+        self.watched = None;
         self.publish_info();
         Resp::OK
     }
@@ -234,24 +235,35 @@ impl Connection {
         if self.multi.is_some() {
             return Resp::Error("ERR WATCH inside MULTI is not allowed".into());
         }
-        if BATCH_GUARDS_MAX < self.watched.len() + names.len() {
+        if BATCH_GUARDS_MAX < self.guards().len() + names.len() {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         let names = keys::names(names);
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return self.failed(&error);
         }
-        self.server.service.node().add_guards(&mut self.watched, names);
+        let node = self.server.service.node();
+        let watched = self.watched.get_or_insert_with(|| WatchedKeys::new(node.watch().guards().clone()));
+        node.add_guards(watched, names);
         self.publish_info();
         Resp::OK
     }
 
-    /// Handles EXEC when this node must update its copy of the users first.
+    fn guards(&self) -> &[Guard] {
+        self.watched.as_ref().map_or(&[], WatchedKeys::guards)
+    }
+
+    /// Handles EXEC when this node must first update its copy of the users, or that of the watched keys.
     pub(crate) async fn exec(&mut self) -> Resp {
-        self.update_caller().await;
-        match self.end_multi() {
-            Ok(transaction) => self.execute_transaction(transaction).await,
-            Err(reply) => reply,
+        if !self.permits_queued() {
+            self.update_caller().await;
+        }
+        // The client may have read a change of a watched key at another node.
+        let barrier = if self.watched.is_some() { self.barrier().await } else { Ok(()) };
+        match (self.end_multi(), barrier) {
+            (Ok(transaction), Ok(())) => self.execute_transaction(transaction).await,
+            (Ok(_), Err(error)) => self.failed(&error),
+            (Err(reply), _) => reply,
         }
     }
 
@@ -264,10 +276,14 @@ impl Connection {
     /// Checks and parses the queued commands. The error is the reply to EXEC.
     pub(super) fn end_multi(&mut self) -> Result<Transaction, Resp> {
         let multi = self.multi.take().ok_or_else(|| Resp::Error("ERR EXEC without MULTI".into()))?;
-        let guards = std::mem::take(&mut self.watched);
+        let guards = self.guards().to_vec();
+        let watched = self.watched.take();
         self.publish_info();
         if multi.is_broken {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
+        }
+        if watched.is_some_and(|watched| self.server.service.node().have_changed(&watched)) {
+            return Err(Resp::NullArray);
         }
         let mut db = self.db;
         let specs = multi.queued.iter().map(|(found, _)| *found).collect();
@@ -452,7 +468,7 @@ impl Connection {
     /// Updates what CLIENT LIST shows of this connection.
     pub(crate) fn publish_info(&self) {
         let queued = self.multi.as_ref().map(|multi| multi.queued.len());
-        let watching = self.watched.len();
+        let watching = self.guards().len();
         let version = self.version;
         let db = self.db;
         self.client

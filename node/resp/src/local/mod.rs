@@ -154,7 +154,7 @@ impl Connection {
         self.version = Version::Two;
         self.replies = Replies::On;
         self.db = DEFAULT_DB;
-        self.watched.clear();
+        self.watched = None;
         self.debezium = None;
         self.caller = self.server.service.accounts().anonymous();
         self.client.connection.log_out();
