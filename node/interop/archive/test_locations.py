@@ -29,7 +29,8 @@ class LocationsTest(unittest.TestCase):
         return Nodes(self.stack, 1, f"--standby-of={self.first}", f"--archive={self.second}", WINDOW).start_all()
 
     def copies(self):
-        return sorted(self.second.glob("standby-*/segments/0*"))
+        # A copy that is still being written has a temporary name.
+        return sorted(path for path in self.second.glob("standby-*/segments/0*") if "#" not in path.name)
 
     def test_copies_are_deleted_after_their_originals_and_after_the_release(self):
         cluster, standby = self.cluster(WINDOW), self.standby()
