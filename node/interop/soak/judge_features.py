@@ -31,6 +31,12 @@ def judge_upgrade(ledger: Ledger) -> Iterator[Row]:
     yield "versions (feature level)", " -> ".join(f"{'+'.join(names)} ({level:.0f})" for names, level in stages), is_expected
 
 
+def judge_bullmq(ledger: Ledger) -> Iterator[Row]:
+    # The last release can fail a successful job.
+    upgraded_at = max((at for at, *_ in ledger.facts["versions"]), default=0)
+    yield none_of("bullmq: failed without a reason", [error for at, error in ledger.facts["bullmq failed"] if at > upgraded_at])
+
+
 def judge_results(ledger: Ledger) -> Iterator[Row]:
     jobs = ledger.jobs["go"]
     results = Counter(number for _, _, number, _ in ledger.facts["result"])
@@ -111,6 +117,8 @@ def judge_compaction(ledger: Ledger) -> Iterator[Row]:
     without_tombstone = {product for product, (entry, is_deleted) in last.items() if is_deleted and entry not in found}
     revived = {product for _, product, entry, _ in changes if product in without_tombstone and entry in found}
     yield none_of("prices: back after their deletion", revived)
+    old = changes[:-UNCOMPACTED_ENTRIES_MAX]
+    yield none_of("prices: old tombstones", [entry for _, _, entry, is_deleted in old if is_deleted and entry in found])
     yield none_of("prices: stored but not acknowledged", found - acknowledged)
     yield none_of("prices: missed by the group", acknowledged - {entry for _, entry in ledger.facts["price seen"]})
 
@@ -129,6 +137,7 @@ def judge_webhooks(ledger: Ledger) -> Iterator[Row]:
 
 
 def judge_features(ledger: Ledger) -> Iterator[Row]:
-    judges = (judge_upgrade, judge_results, judge_accounts, judge_ticks, judge_expiry, judge_quota, judge_compaction, judge_webhooks)
-    for judge in judges:
+    yield from judge_upgrade(ledger)
+    yield from judge_bullmq(ledger)
+    for judge in (judge_results, judge_accounts, judge_ticks, judge_expiry, judge_quota, judge_compaction, judge_webhooks):
         yield from judge(ledger)

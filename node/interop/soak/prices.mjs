@@ -4,6 +4,8 @@ import { client, every, LEASE_MS, persist, record, recordError, unfinished } fro
 
 const PRODUCTS = 20;
 const DELETES_EVERY = 7;
+/** The products of the first two entries. The price must survive all passes of the cleaner, and the tombstone must go. */
+const ONLY_ONCE = ['constant', 'withdrawn'];
 
 await client.createGroup('prices', 'search');
 await client.setPolicy('prices', 'search', { leaseMs: LEASE_MS });
@@ -17,8 +19,7 @@ let next = 0;
 // One call at a time, so the records have the order of the stream.
 await every(250, async () => {
   const number = next++;
-  // The first product never changes again, so its only entry must survive all passes of the cleaner.
-  const product = number === 0 ? 'constant' : String(Math.floor(Math.random() * PRODUCTS));
+  const product = ONLY_ONCE[number] ?? String(Math.floor(Math.random() * PRODUCTS));
   const isDeleted = number % DELETES_EVERY === 1;
   const fields = isDeleted ? { product, deleted: 'yes' } : { product, cents: number };
   const id = await persist('prices', () => client.append('prices', fields, { key: `price-${number}` }));

@@ -8,6 +8,7 @@ from judge import Step, judge_alerts, judge_errors, judge_full_disks, judge_jobs
 from judge_features import (
     Row,
     judge_accounts,
+    judge_bullmq,
     judge_compaction,
     judge_expiry,
     judge_quota,
@@ -145,6 +146,11 @@ class FeaturesTest(unittest.TestCase):
         ]:
             self.assertFalse(is_accepted(stages), stages)
 
+    def test_bullmq(self) -> None:
+        for at, count in [(4, 0), (6, 1)]:
+            records = [(5, "versions", ["new"], 2), (at, "bullmq failed", "ReplyError: CLUSTERDOWN")]
+            self.assertEqual(len(violations(judge_bullmq(ledger(*records)))), count)
+
     def test_results(self) -> None:
         def found(*records: Any) -> list[str]:
             return violations(judge_results(ledger(*records)))
@@ -212,14 +218,15 @@ class FeaturesTest(unittest.TestCase):
 
     def test_compaction(self) -> None:
         def found(kept: Iterable[int], seen: int = 200) -> list[str]:
-            # The entries 0 to 197 are prices of "a". The entry 198 is a price of "b", and 199 deletes it.
-            changes = [(0, "price set", "a" if entry < 198 else "b", entry, entry == 199) for entry in range(200)]
+            # The entries 0 to 197 belong to "a", and the last two to "b". The entries 5 and 199 are tombstones.
+            changes = [(0, "price set", "a" if entry < 198 else "b", entry, entry in (5, 199)) for entry in range(200)]
             reads = [*((1, "price seen", entry) for entry in range(seen)), *((2, "price found", entry) for entry in kept)]
             return violations(judge_compaction(ledger(*changes, *reads)))
 
         for kept in ([197], [197, 199], [196, 197, 198, 199]):
             self.assertEqual(found(kept), [])
-        self.assertEqual(found(range(200)), ["prices"])
+        self.assertEqual(found(range(6, 200)), ["prices"])
+        self.assertEqual(found([5, 197]), ["prices: old tombstones"])
         self.assertEqual(found([196, 199]), ["prices: lost"])
         self.assertEqual(found([197, 198]), ["prices: back after their deletion"])
         self.assertEqual(found([197, 200]), ["prices: stored but not acknowledged"])

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'bullmq';
 import { shutdownSignal } from 'millstream-client';
-import { client, connection, LEASE_MS, recordError, recordJob } from './shared.mjs';
+import { client, connection, LEASE_MS, record, recordError, recordJob } from './shared.mjs';
 
 const CONCURRENCY = 25;
 /** One in this number of jobs fails at its first attempt. */
@@ -22,6 +22,10 @@ async function handle(application, job, id, attempt) {
 const options = { connection, concurrency: CONCURRENCY, lockDuration: LEASE_MS, drainDelay: 1, maxStalledCount: 5 };
 const worker = new Worker('mail', (job) => handle('bullmq', job.data, job.id, job.attemptsMade + 1), options);
 worker.on('error', (error) => recordError('bullmq', error));
+// The queue's retries would hide that an error of the cluster has failed a successful job.
+worker.on('failed', (/** @type {unknown} */ _, /** @type {Error} */ error) => {
+  if (error !== planned) record('bullmq failed', String(error));
+});
 
 await client.consume('jobs', 'workers', (entry) => handle('jobs', entry.fields, entry.id, entry.deliveryCount), {
   concurrency: CONCURRENCY, signal: shutdownSignal(), onError: (error) => error === planned || recordError('jobs', error),
