@@ -118,8 +118,8 @@ impl StateMachine {
             machine.last_complete = Some(entry.log_id);
         }
         let guards = match &prepared {
-            Prepared::Command(_, decoded) => self.shared.watch.guards().affected_by(Some(&decoded.proposal().command)),
-            Prepared::Applied(..) => self.shared.watch.guards().affected_by(None),
+            Prepared::Command(_, decoded) => self.shared.watch.guards().affected_by(&decoded.proposal().command),
+            Prepared::Applied(..) => self.shared.watch.guards().all(),
             Prepared::Failed(_) | Prepared::Nothing | Prepared::Part => Vec::new(),
         };
         // The command may revert a change that no command has named, such as a new stream of dead letters.

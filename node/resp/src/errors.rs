@@ -58,6 +58,11 @@ pub(crate) fn is_unavailable(reply: &Resp) -> bool {
     matches!(outcome_of(reply), metrics::Outcome::Unavailable | metrics::Outcome::Unknown)
 }
 
+/// Returns true for the error of a cluster that is held.
+pub(crate) fn is_read_only(reply: &Resp) -> bool {
+    matches!(reply, Resp::Error(text) if text.starts_with("READONLY "))
+}
+
 /// The error for a command that failed. The code shows whether it may have been executed: only after UNKNOWN.
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {

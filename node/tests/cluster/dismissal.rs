@@ -246,6 +246,9 @@ fn a_site_that_has_switched_keeps_only_readers() {
             assert_eq!(writer.ask_all(lines).await.pop(), Some(format!("-READONLY {ADVICE}")), "{lines:?}");
             leaving.push(writer);
         }
+        // BullMQ would mark the job as failed after READONLY.
+        let completion = "EVAL redis.call('SET',KEYS[2],1) 2 bull:mail:stalled bull:mail:completed";
+        assert_eq!(connect().ask(completion).await, "closed");
         let (mut reader, mut subscriber) = (connect(), connect());
         assert_eq!(subscriber.ask("SUBSCRIBE news").await, r#"["subscribe" "news" :1]"#);
         leaving.push(subscriber);

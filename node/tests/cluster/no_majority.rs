@@ -44,11 +44,13 @@ fn a_worker_of_bullmq_that_completes_a_job_is_disconnected_instead_of_getting_an
     let (survivor, others) = follower_and_others(&cluster);
     let completion = "EVAL return(1) 3 bull:mail:active bull:mail:stalled bull:mail:completed";
     assert_eq!(run(when_served(&cluster, survivor, completion)), ":1");
+    let mut shared = Redis::connect(&cluster, survivor);
+    assert_eq!(run(shared.ask(completion)), ":1");
     others.iter().for_each(|id| cluster.kill(*id));
     cluster.eventually("a node without a leader", || cluster.status(survivor).leader_id.is_none().then_some(()));
 
-    let addition = "EVAL return(1) 2 bull:mail:wait bull:mail:completed";
-    assert_eq!(run(Redis::connect(&cluster, survivor).ask(addition)), CLUSTERDOWN);
+    // A queue that shares the worker's connection still gets its errors.
+    assert_eq!(run(shared.ask("EVAL return(1) 2 bull:mail:wait bull:mail:completed")), CLUSTERDOWN);
     assert_eq!(run(Redis::connect(&cluster, survivor).ask(completion)), "closed");
 }
 

@@ -11,20 +11,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use millstream_streams::{Command, Guard, Key, State};
 use parking_lot::Mutex;
 
-/// A guard of one client.
-#[derive(Debug, Clone)]
-pub struct ClientGuard {
+/// The guard of all clients that have found a key in the same state. So a command costs the same however many watch its key.
+#[derive(Debug)]
+pub struct SharedGuard {
     guard: Guard,
-    /// All guards of the client share it.
-    has_failed: Arc<AtomicBool>,
+    has_failed: AtomicBool,
 }
 
-impl ClientGuard {
-    /// Remembers it if the guard does not hold in this state.
-    pub fn check(&self, state: &State) {
-        if state.check_guards(std::slice::from_ref(&self.guard), state.clock_ms()).is_err() {
+impl SharedGuard {
+    /// Returns false if the guard does not hold in this state, or did not hold at an earlier check.
+    pub fn check(&self, state: &State) -> bool {
+        if !self.has_failed() && state.check_guards(std::slice::from_ref(&self.guard), state.clock_ms()).is_err() {
             self.fail();
         }
+        !self.has_failed()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Acquire)
     }
 
     fn fail(&self) {
@@ -32,36 +36,68 @@ impl ClientGuard {
     }
 }
 
+/// The newest guard of a key. All earlier ones have failed.
+#[derive(Debug)]
+struct Newest {
+    shared: Arc<SharedGuard>,
+    clients: usize,
+}
+
 /// The guards of all clients of a node.
 #[derive(Debug, Default)]
 pub struct Guards {
-    by_key: Mutex<BTreeMap<Key, Vec<ClientGuard>>>,
+    by_key: Mutex<BTreeMap<Key, Newest>>,
 }
 
 impl Guards {
-    /// The guards that have always held so far, and whose keys `command` names. Without a command, those of all keys.
-    pub fn affected_by(&self, command: Option<&Command>) -> Vec<ClientGuard> {
-        let by_key = self.by_key.lock();
-        if by_key.is_empty() {
-            return Vec::new();
-        }
-        let mut keys: Vec<&Key> = match command {
-            Some(command) => {
-                let named = command.operations_and_effects().flat_map(Command::keys);
-                named.filter(|key| by_key.contains_key(key)).collect()
-            }
-            None => by_key.keys().collect(),
-        };
-        keys.sort_unstable();
-        keys.dedup();
-        let guards = keys.into_iter().filter_map(|key| by_key.get(key)).flatten();
-        guards.filter(|guard| !guard.has_failed.load(Ordering::Acquire)).cloned().collect()
+    pub fn all(&self) -> Vec<Arc<SharedGuard>> {
+        self.by_key.lock().values().map(|newest| newest.shared.clone()).collect()
     }
 
-    /// A snapshot does not tell which keys have changed on the way to it.
-    pub(super) fn fail_all(&self) {
-        for guard in self.by_key.lock().values().flatten() {
-            guard.fail();
+    /// The guards of the keys that `command` names, or all of them if it deletes whole databases.
+    pub fn affected_by(&self, command: &Command) -> Vec<Arc<SharedGuard>> {
+        if self.by_key.lock().is_empty() {
+            return Vec::new();
+        }
+        if command.operations_and_effects().any(|operation| matches!(operation, Command::DeleteAll(_))) {
+            return self.all();
+        }
+        let by_key = self.by_key.lock();
+        let keys = command.operations_and_effects().flat_map(Command::keys);
+        keys.filter_map(|key| by_key.get(key)).map(|newest| newest.shared.clone()).collect()
+    }
+
+    /// For a snapshot, which does not tell which keys have changed on the way to it.
+    pub fn fail_all(&self) {
+        for newest in self.by_key.lock().values() {
+            newest.shared.fail();
+        }
+    }
+
+    fn join(&self, guard: Guard) -> Arc<SharedGuard> {
+        let mut by_key = self.by_key.lock();
+        if let Some(newest) = by_key.get_mut(guard.key()) {
+            if newest.shared.guard == guard && !newest.shared.has_failed() {
+                newest.clients += 1;
+                return newest.shared.clone();
+            }
+            newest.shared.fail();
+        }
+        let shared = Arc::new(SharedGuard { guard, has_failed: AtomicBool::new(false) });
+        by_key.insert(shared.guard.key().clone(), Newest { shared: shared.clone(), clients: 1 });
+        shared
+    }
+
+    fn leave(&self, shared: &Arc<SharedGuard>) {
+        let mut by_key = self.by_key.lock();
+        let key = shared.guard.key();
+        if let Some(newest) = by_key.get_mut(key)
+            && Arc::ptr_eq(&newest.shared, shared)
+        {
+            newest.clients -= 1;
+            if newest.clients == 0 {
+                by_key.remove(key);
+            }
         }
     }
 }
@@ -70,44 +106,35 @@ impl Guards {
 #[derive(Debug)]
 pub struct WatchedKeys {
     all: Arc<Guards>,
-    guards: Vec<Guard>,
-    has_failed: Arc<AtomicBool>,
+    own: Vec<Arc<SharedGuard>>,
 }
 
 impl WatchedKeys {
     pub fn new(all: Arc<Guards>) -> Self {
-        Self { all, guards: Vec::new(), has_failed: Arc::default() }
+        Self { all, own: Vec::new() }
     }
 
     /// Adds a guard unless its key has one. The caller must still hold the lock of the state from which it has the guard.
     pub fn add(&mut self, guard: Guard) {
-        if self.guards.iter().any(|earlier| earlier.key() == guard.key()) {
-            return;
+        if self.guards().all(|earlier| earlier.key() != guard.key()) {
+            self.own.push(self.all.join(guard));
         }
-        let shared = ClientGuard { guard: guard.clone(), has_failed: self.has_failed.clone() };
-        self.all.by_key.lock().entry(guard.key().clone()).or_default().push(shared);
-        self.guards.push(guard);
     }
 
-    pub fn guards(&self) -> &[Guard] {
-        &self.guards
+    pub fn guards(&self) -> impl ExactSizeIterator<Item = &Guard> {
+        self.own.iter().map(|shared| &shared.guard)
     }
 
     /// Returns true if a guard does not hold in this state, or did not hold in an earlier one.
     pub fn have_changed(&self, state: &State) -> bool {
-        self.has_failed.load(Ordering::Acquire) || state.check_guards(&self.guards, state.clock_ms()).is_err()
+        self.own.iter().any(|shared| !shared.check(state))
     }
 }
 
 impl Drop for WatchedKeys {
     fn drop(&mut self) {
-        let mut by_key = self.all.by_key.lock();
-        for key in self.guards.iter().map(Guard::key) {
-            let Some(guards) = by_key.get_mut(key) else { continue };
-            guards.retain(|guard| !Arc::ptr_eq(&guard.has_failed, &self.has_failed));
-            if guards.is_empty() {
-                by_key.remove(key);
-            }
+        for shared in &self.own {
+            self.all.leave(shared);
         }
     }
 }
@@ -117,18 +144,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_removes_only_its_own_guards() {
-        let all = Arc::new(Guards::default());
-        let (mut first, mut second) = (WatchedKeys::new(all.clone()), WatchedKeys::new(all.clone()));
-        let absent = Guard::Absent { stream: Key::from_bytes(0, b"lock").expect("a valid name") };
-        first.add(absent.clone());
-        first.add(absent.clone());
-        second.add(absent);
-        assert_eq!(all.affected_by(None).len(), 2);
+    fn clients_share_a_guard_until_it_fails() {
+        let (all, state) = (Arc::new(Guards::default()), State::new());
+        let watch = || {
+            let mut watched = WatchedKeys::new(all.clone());
+            watched.add(Guard::Absent { stream: Key::from_bytes(0, b"lock").expect("a valid name") });
+            watched
+        };
+        let (first, second) = (watch(), watch());
+        assert_eq!(all.all().len(), 1);
         drop(first);
         all.fail_all();
-        assert!(second.have_changed(&State::new()));
+        let third = watch();
+        assert!(second.have_changed(&state));
+        assert!(!third.have_changed(&state));
         drop(second);
-        assert!(all.by_key.lock().is_empty());
+        assert_eq!(all.all().len(), 1);
+        drop(third);
+        assert!(all.all().is_empty());
     }
 }

@@ -38,7 +38,7 @@ pub use attempts::Attempt;
 pub use channels::{Channels, Subscriber};
 pub use demand::{Awaited, Demand, Offer};
 pub use group_waiter::GroupWaiter;
-pub use guards::{ClientGuard, Guards, WatchedKeys};
+pub use guards::{Guards, SharedGuard, WatchedKeys};
 pub use mailbox::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
 pub use offers::Unapplied;
 pub use permits::{Full, Permit};

@@ -86,7 +86,6 @@ impl Watch {
     /// does not contain the messages of the entries that it replaces.
     pub fn notify_all(&self) {
         self.channels.close_all();
-        self.guards.fail_all();
         let mut waiting = self.waiting();
         for notify in waiting.readers.values().flat_map(BTreeMap::values) {
             notify.notify_one();

@@ -431,7 +431,7 @@ DELETIONS = {b"DEL", b"UNLINK", b"FLUSHALL", b"FLUSHDB"}
 
 
 def watch(asked: Asked) -> str | None:
-    """XSETID and XCFGSET also count as changes of a watched stream. Creating and deleting it does not."""
+    """XSETID and XCFGSET also count as changes of a watched stream. Creating and deleting it in one commit does not."""
     null = (b"*-1\r\n", b"_\r\n")
     if not asked.is_named(b"EXEC") or asked.difference.path:
         return None

@@ -93,6 +93,7 @@ pub(crate) async fn install(
     let before = {
         let mut current = shared.machine_mut();
         let before = std::mem::replace(&mut *current, machine);
+        shared.watch.guards().fail_all();
         shared.refresh_settings(&current.state);
         shared.refresh_users(&current.state, |previous| Users::of_snapshot(&current.state, previous));
         if let Some(probe) = &shared.probe {
@@ -103,9 +104,8 @@ pub(crate) async fn install(
     shared.set_checkpoint(meta.clone());
     shared.refresh_identities();
     shared.world.probe.mark("snapshot_installed");
-    // First, so that a transaction that waits for this index finds its guards failed.
-    shared.watch.notify_all();
     shared.applied.send_replace(index);
+    shared.watch.notify_all();
     tracing::info!(index, swapped_us = started.elapsed().as_micros(), "installed a snapshot");
     // It takes long to free a state of millions of entries, and to close and remove a store of gigabytes.
     let world = shared.world.clone();

@@ -1,7 +1,7 @@
 //! Recognises the workers of BullMQ, which must get no error about the cluster when they complete a job.
 //!
 //! BullMQ takes any error of that script for an error of the job, and so marks a successful job as failed. If the connection closes
-//! instead, it sends the script again until a cluster accepts it. The job's lock makes that safe.
+//! instead, ioredis sends the script again until a cluster accepts it. The job's lock makes that safe.
 
 use bytes::Bytes;
 use millstream_streams::redis::CommandSpec;

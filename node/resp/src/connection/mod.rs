@@ -140,8 +140,8 @@ pub(crate) struct Connection {
     deadline: Deadline,
     /// `None` unless the client is Debezium's sink.
     pub(crate) debezium: Option<DebeziumSink>,
-    /// The client has sent the script with which BullMQ completes a job.
-    is_bullmq_worker: bool,
+    /// The requests in progress include the script with which BullMQ completes a job.
+    completes_job: bool,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
     /// No command has been executed yet.
@@ -191,7 +191,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         deliveries: Deliveries::default(),
         deadline: Deadline::default(),
         debezium: None,
-        is_bullmq_worker: false,
+        completes_job: false,
         barrier: None,
         is_new: true,
         closing: false,
@@ -248,6 +248,7 @@ impl Connection {
         loop {
             // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
             Box::pin(self.execute_buffered()).await?;
+            self.completes_job = false;
             if self.deadline.has_passed() && !self.closing {
                 // The rest of a long pipeline may still be in the socket. It is read before the errors are sent,
                 // because requests that the client sends after the errors get a new deadline.
@@ -314,7 +315,8 @@ impl Connection {
     /// the deadline has passed or the connection is broken; the request must not be executed then.
     async fn begin_wait(&mut self) -> service::Result<Instant> {
         self.deadline.check()?;
-        if self.wire.has_unsent() && self.wire.send_some().await.is_err() {
+        // The client will send a request again if it gets no reply to it.
+        if self.lacks_reply || self.wire.has_unsent() && self.wire.send_some().await.is_err() {
             self.closing = true;
             return Err(Unavailable::NotReady.into());
         }
@@ -348,7 +350,7 @@ impl Connection {
         if reply.is_error() {
             self.count_error(&reply);
             advised = self.note_hold(&reply);
-            if self.is_bullmq_worker && (advised.is_some() || errors::is_unavailable(&reply)) {
+            if self.completes_job && (errors::is_unavailable(&reply) || errors::is_read_only(&reply)) {
                 (self.closing, self.lacks_reply, self.delays_closing) = (true, true, true);
                 return;
             }

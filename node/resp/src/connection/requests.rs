@@ -145,8 +145,8 @@ impl Connection {
         if found.name == "client|setname" {
             self.debezium = DebeziumSink::detect(&arguments);
         }
-        if !self.is_bullmq_worker {
-            self.is_bullmq_worker = bullmq::completes_job(found, &arguments);
+        if bullmq::completes_job(found, &arguments) {
+            self.completes_job = true;
         }
         let names = (found.command, found.subcommand);
         let began = Instant::now();

@@ -235,7 +235,7 @@ impl Connection {
         if self.multi.is_some() {
             return Resp::Error("ERR WATCH inside MULTI is not allowed".into());
         }
-        if BATCH_GUARDS_MAX < self.guards().len() + names.len() {
+        if BATCH_GUARDS_MAX < self.watched_count() + names.len() {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         let names = keys::names(names);
@@ -249,8 +249,8 @@ impl Connection {
         Resp::OK
     }
 
-    fn guards(&self) -> &[Guard] {
-        self.watched.as_ref().map_or(&[], WatchedKeys::guards)
+    fn watched_count(&self) -> usize {
+        self.watched.as_ref().map_or(0, |watched| watched.guards().len())
     }
 
     /// Handles EXEC when this node must first update its copy of the users, or that of the watched keys.
@@ -276,8 +276,8 @@ impl Connection {
     /// Checks and parses the queued commands. The error is the reply to EXEC.
     pub(super) fn end_multi(&mut self) -> Result<Transaction, Resp> {
         let multi = self.multi.take().ok_or_else(|| Resp::Error("ERR EXEC without MULTI".into()))?;
-        let guards = self.guards().to_vec();
         let watched = self.watched.take();
+        let guards = watched.iter().flat_map(WatchedKeys::guards).cloned().collect();
         self.publish_info();
         if multi.is_broken {
             return Err(Resp::Error("EXECABORT Transaction discarded because of previous errors.".into()));
@@ -468,7 +468,7 @@ impl Connection {
     /// Updates what CLIENT LIST shows of this connection.
     pub(crate) fn publish_info(&self) {
         let queued = self.multi.as_ref().map(|multi| multi.queued.len());
-        let watching = self.guards().len();
+        let watching = self.watched_count();
         let version = self.version;
         let db = self.db;
         self.client
