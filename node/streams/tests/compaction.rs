@@ -285,6 +285,10 @@ fn what_would_lose_the_last_entries_of_keys_is_refused() {
     for request in ["XADD s MAXLEN 1 * k c v 3", "XADD s MINID ~ 99999999999999 * k c v 3"] {
         assert!(is_invalid(&mut node, request), "{request}");
     }
+    node.run("XGROUP CREATE jobs g 0 MKSTREAM");
+    for request in ["XGROUP POLICY jobs g DEADLETTER s", "XGROUP QUEUE jobs g DEADLETTER s"] {
+        assert!(is_invalid(&mut node, request), "{request}");
+    }
     let retention = Some(Retention { max_length: Some(1), ..Retention::default() });
     let (stream, idempotency_duration_s, idempotency_keys_max) = (name("s"), None, None);
     let configure =

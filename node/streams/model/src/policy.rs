@@ -335,6 +335,12 @@ impl Model {
         if !policy.as_ref().is_none_or(is_coherent) {
             return Err(invalid().into());
         }
+        if let Some(letters) = policy.as_ref().and_then(|policy| policy.dead_letter_stream.as_ref())
+            && old.dead_letter_stream.as_ref() != Some(letters)
+            && self.stream(letters).is_ok_and(|stream| stream.cleaner.is_some())
+        {
+            return Err(invalid().into());
+        }
         let reply = PolicySet { lacks_backoff: false };
         if group.policy == *policy {
             return Ok(reply);

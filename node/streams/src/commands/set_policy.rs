@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::codec;
+use crate::keyspace::Keyspace;
 use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
@@ -44,6 +45,21 @@ impl SetPolicy {
         // An update may add a jitter to the present backoff.
         let is_whole = |policy: &Policy| self.update.is_none() || policy.backoff.is_some();
         self.policy.as_deref().is_some_and(|policy| is_whole(policy) && policy.needs_newest_level())
+    }
+
+    /// In a compacted stream, dead letters would replace each other, and the entries of their keys. A user who compacts the present
+    /// dead-letter stream has asked for that.
+    fn check_dead_letter_stream(&self, keyspace: &Keyspace) -> Result<(), Refusal> {
+        let Ok((_, group)) = keyspace.find_group(&self.stream, &self.group) else { return Ok(()) };
+        let Some(name) = self.resolve(group.policy()).and_then(|policy| policy.dead_letter_stream) else {
+            return Ok(());
+        };
+        let is_new = group.policy().is_none_or(|policy| policy.dead_letter_stream.as_ref() != Some(&name));
+        if is_new && keyspace.stream(&name).is_some_and(|stream| stream.entries.compaction().is_some()) {
+            let problem = "must not be a compacted stream, in which dead letters would replace other entries";
+            return Err(Refusal::invalid("policy.dead_letter_stream", problem));
+        }
+        Ok(())
     }
 
     /// The options that a group with the policy `current` gets.
@@ -90,6 +106,7 @@ impl Apply for SetPolicy {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
         let rules = context.state.rule_set();
+        self.check_dead_letter_stream(&context.state.keyspace)?;
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
