@@ -99,6 +99,25 @@ fn a_policy_does_not_hide_dead_letters_without_a_warning() {
 }
 
 #[test]
+fn a_policy_that_skips_or_expires_the_backlog_needs_a_confirmation() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
+        let old = ["XADD s 1700000000000 kind mail", "XADD s 1700000000001 kind sms"];
+        prepare(redis, &[old[0], old[1], "XADD s * kind sms", "XGROUP QUEUE s g DELETEFINISHED"]).await;
+        let before = redis.ask("XINFO POLICY s g").await;
+        let link = "/action?do=policy&stream=s&group=g";
+        let filter = "dead-letters=s:dead&filter-field=kind&filter-test=one-of&filter-values=mail";
+        let review = browser.post(link, &format!("{filter},sms")).await;
+        review.check(200, &["matches none of the 3 newest entries", "on separate lines", "may then delete them"]);
+        let review = browser.post(link, "dead-letters=s:dead&max-wait=1h").await;
+        review.check(200, &["This makes dead letters of 2 entries that the group has not read."]);
+        assert_eq!(redis.ask("XINFO POLICY s g").await, before);
+        browser.post(link, &format!("{filter}%0D%0Asms")).await.check(303, &[]);
+    });
+}
+
+#[test]
 fn a_schedule_is_replaced_only_as_it_was_reviewed() {
     let cluster = Cluster::start(1, with_console);
     run(async {

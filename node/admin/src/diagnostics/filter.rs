@@ -14,7 +14,7 @@ pub(super) const SAMPLE_ENTRIES_MAX: u64 = 1_000;
 const SAMPLE_BYTES_MAX: usize = 1 << 20;
 
 const CHECK_FILTER: &str = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
-                            that it has skipped (XGROUP SETID).";
+                            that it has skipped (XGROUP SETID). If a retention has deleted them, undo that with the archive.";
 
 impl Admin {
     /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It reads entries
@@ -93,8 +93,8 @@ fn mistake(FieldCondition { field, test }: &FieldCondition) -> Option<String> {
     let FieldTest::OneOf(values) = test else { return None };
     let value = quoted(values.iter().find(|value| value.contains(&b','))?);
     Some(format!(
-        "The filter compares the field {name} with the single value {value}. For several values, use \
-         --filter-one-of (IN)."
+        "The filter compares the field {name} with the single value {value}. Give several values one by \
+         one: on separate lines in the console, with --filter-one-of, or with IN."
     ))
 }
 

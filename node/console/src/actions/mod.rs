@@ -21,6 +21,7 @@ mod letters;
 mod outcome;
 mod pending;
 mod policy;
+mod policy_review;
 mod retention;
 mod review;
 mod schedules;

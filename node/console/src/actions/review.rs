@@ -4,14 +4,13 @@ use millstream_node_admin::Amount;
 use millstream_streams::limits::ERASED_ENTRIES_MAX;
 use millstream_streams::{
     Answer, Command, ConfigureStream, EntryId, EraseKey, Fields, GroupPosition, Query, RangeQuery, Recurrence,
-    References, Retention, SetCompaction, SetGroupPosition, SetKeyField, SetPolicy, SetRecurring, StreamName, Trim,
-    TrimThreshold, age_ms,
+    References, Retention, SetCompaction, SetGroupPosition, SetKeyField, SetRecurring, StreamName, Trim, TrimThreshold,
+    age_ms,
 };
 
 use super::form::checksum;
-use super::{impact, schedules};
-use crate::failure::{Failure, Result, if_permitted};
-use crate::pages::heads::policy_info;
+use super::{impact, policy_review, schedules};
+use crate::failure::{Failure, Result};
 use crate::parameters::Parameters;
 use crate::position::exact_duration;
 use crate::text;
@@ -105,7 +104,7 @@ async fn effects(visit: &Visit, command: &Command) -> Result<Vec<String>> {
             let warning = "The stream is compacted by its key field, so this also turns compaction off.";
             Ok(if is_compacted && field.is_empty() { vec![warning.to_owned()] } else { Vec::new() })
         }
-        Command::SetPolicy(command) => Ok(Vec::from_iter(hidden_dead_letters(visit, command).await?)),
+        Command::SetPolicy(command) => policy_review::effects(visit, command).await,
         Command::SetRecurring(schedule) => Ok(stray_spaces(&schedule.fields)),
         Command::Append(append) => Ok(stray_spaces(&append.fields)),
         _ => Ok(Vec::new()),
@@ -117,7 +116,7 @@ fn key_field_of(visit: &Visit, stream: &StreamName) -> Option<String> {
     Some(text::line(&field, 200))
 }
 
-fn entries(amount: Amount) -> String {
+pub(super) fn entries(amount: Amount) -> String {
     let entries = text::counted(amount.number(), "entry", "entries");
     match amount {
         Amount::Exactly(_) => entries,
@@ -160,7 +159,7 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
         }
     } else if spares {
         let bound = if is_unread { read } else { beyond };
-        sentences = vec![format!("This deletes {} of {length}, except for those that are pending.", entries(bound))];
+        sentences = vec![format!("This deletes up to {} of {length}. Those that are pending stay.", entries(bound))];
     } else if is_unread {
         let unread = beyond.number() - read.number();
         let is_exact = matches!((beyond, read), (Amount::Exactly(_), Amount::Exactly(_)));
@@ -214,24 +213,6 @@ fn loss_of_new_entries(first_id: EntryId, last_id: EntryId, now_ms: u64) -> Opti
     is_ahead.then(|| {
         format!("The last id of the stream is {last_id}: this also deletes all new entries before {first_id}.")
     })
-}
-
-/// A group finds its dead letters only in the dead-letter stream of its present policy.
-async fn hidden_dead_letters(visit: &Visit, command: &SetPolicy) -> Result<Option<String>> {
-    let SetPolicy { stream, group, policy, .. } = command;
-    let new = policy.as_ref().and_then(|policy| policy.dead_letter_stream.as_ref());
-    let old = policy_info(visit, stream, group).await?.policy.and_then(|policy| policy.dead_letter_stream);
-    let Some(old) = old.filter(|old| Some(old) != new) else { return Ok(None) };
-    let letters = match if_permitted(visit.admin.group_for(&visit.caller, stream, group).await)? {
-        Some(report) if report.dead_letters == 0 => return Ok(None),
-        Some(report) => format!("has {}", text::counted(report.dead_letters, "dead letter", "dead letters")),
-        None => "may have dead letters".to_owned(),
-    };
-    Ok(Some(format!(
-        "The group {letters} in {}. Dead letters stay there, but the group shows and counts only those in its present dead-letter \
-         stream. Redrive or discard them first, or set this stream again later.",
-        text::name(&old)
-    )))
 }
 
 fn replacement(old: &SetRecurring) -> String {
