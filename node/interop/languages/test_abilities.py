@@ -169,7 +169,7 @@ class Abilities(ClusterCase):
 
     @for_each_library
     def test_key_field(self, stream):
-        """the history of a key, a condition on it, and its erasure"""
+        """the history of one value of a key field, a condition on it, and its erasure"""
         self.assertEqual(self.output(stream), ["order", "conflict", "placed paid", "paid", "2"])
         self.assertEqual(self.fields(stream), [{"order": "8", "type": "placed"}])
 

@@ -92,6 +92,7 @@ class Secure(ClusterCase):
         self.nodes.leader()
 
     def test_grpc_js_needs_the_right_password(self):
-        endpoint = self.nodes.endpoints[self.nodes.leader() % 3]
+        # Node.js refuses an IP address as the server name in TLS.
+        endpoint = self.nodes.endpoints[self.nodes.leader() % 3].replace(launcher.HOST, "localhost")
         command = ["node", WORK / "secure/with_tls.mjs", endpoint, ROOT / "proto", self.nodes.ca]
         subprocess.run(command, env=launcher.ENVIRONMENT, input=self.nodes.password.encode(), check=True, timeout=60)

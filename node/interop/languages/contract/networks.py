@@ -6,7 +6,7 @@ import sys
 import time
 
 import grpc
-from launcher import HOST, free_port
+from launcher import HOST
 from millstream.v1.stream_service_pb2 import ReadRequest
 from millstream.v1.stream_service_pb2_grpc import StreamServiceStub
 from servers import PROXY_TIMEOUT, Nodes, SlowLink, start_proxy
@@ -115,7 +115,7 @@ def http_proxy(trial):
         raise NotApplicable("the gRPC library decides")
     # The port is taken, and refuses connections.
     refusing = trial.stack.enter_context(socket.socket())
-    refusing.bind((HOST, free_port()))
+    refusing.bind((HOST, 0))
     proxy = f"{HOST}:{refusing.getsockname()[1]}"
     variables = {"http_proxy": f"http://{proxy}", "https_proxy": f"http://{proxy}"}
     for host in (HOST, "localhost"):
