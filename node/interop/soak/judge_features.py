@@ -111,8 +111,9 @@ def judge_compaction(ledger: Ledger) -> Iterator[Row]:
     acknowledged = {entry for _, _, entry, _ in changes}
     found = {entry for _, entry in ledger.facts["price found"]}
     last = {product: (entry, is_deleted) for _, product, entry, is_deleted in changes}
-    yield "prices", f"{len(changes):,} changes, {len(found):,} entries left", 0 < len(found) <= len(last) + UNCOMPACTED_ENTRIES_MAX
-    yield none_of("prices: lost", [product for product, (entry, is_deleted) in last.items() if not is_deleted and entry not in found])
+    is_compacted = 0 < len(found) <= len(last) + UNCOMPACTED_ENTRIES_MAX
+    yield "prices", f"{len(changes):,} changes, {len(found):,} entries left", is_compacted
+    yield none_of("prices: lost", {entry for entry, is_deleted in last.values() if not is_deleted} - found)
     # A reader would take an earlier price for the present one.
     without_tombstone = {product for product, (entry, is_deleted) in last.items() if is_deleted and entry not in found}
     revived = {product for _, product, entry, _ in changes if product in without_tombstone and entry in found}
@@ -124,7 +125,10 @@ def judge_compaction(ledger: Ledger) -> Iterator[Row]:
 
 
 def judge_webhooks(ledger: Ledger) -> Iterator[Row]:
-    sent, stored, fed = ([(number, entry) for _, number, entry in ledger.facts[f"webhook {kind}"]] for kind in ("sent", "found", "fed"))
+    def webhooks(kind: str) -> list[tuple[int, str]]:
+        return [(number, entry) for _, number, entry in ledger.facts[f"webhook {kind}"]]
+
+    sent, stored, fed = webhooks("sent"), webhooks("found"), webhooks("fed")
     yield "webhooks", f"{len(sent):,} acknowledged", bool(sent)
     yield none_of("webhooks: lost, or stored twice", set(sent) ^ set(stored))
     differences = [place for place, (entry, event) in enumerate(zip_longest(stored, fed)) if entry != event]
