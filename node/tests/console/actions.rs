@@ -110,7 +110,7 @@ fn a_trim_and_a_move_show_their_numbers_first() {
         prepare(redis, &["XGROUP CREATE s g 120"]).await;
         for (action, form, parts) in [
             ("trim", "before=151&delete=all", &["deletes 150 entries of 250.", "has not read 30 entries"][..]),
-            ("trim", "length=0&delete=acknowledged", &["deletes 120 entries of 250, except"]),
+            ("trim", "length=0&delete=acknowledged", &["deletes up to 120 entries of 250. Those"]),
             ("retention", "length=240&first=31&references=keep", &["deletes 30 entries of 250."]),
             ("move", "to=start", &["reads 120 entries again"]),
             ("move", "to=end", &["skips 130 entries"]),

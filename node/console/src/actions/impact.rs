@@ -1,5 +1,6 @@
 //! Counts and names the entries of an action whose address says what it applies to.
 
+use millstream_node_admin::Amount;
 use millstream_streams::{Answer, DeadLetter, Entry, EntryId, Query, RangeQuery, StreamName};
 
 use super::action::Action;
@@ -62,6 +63,15 @@ pub(super) async fn add(visit: &Visit, action: Action, form: &mut Form) -> Resul
         Action::Trim | Action::Retention | Action::Compaction | Action::Move => {}
     }
     Ok(())
+}
+
+pub(super) fn entries(amount: Amount) -> String {
+    let entries = text::counted(amount.number(), "entry", "entries");
+    match amount {
+        Amount::Exactly(_) => entries,
+        Amount::About(_) => format!("about {entries}"),
+        Amount::MoreThan(_) => format!("more than {entries}"),
+    }
 }
 
 fn affects(count: u64, singular: &str, plural: &str) -> String {

@@ -2,7 +2,7 @@
 
 use millstream_streams::{EntryId, Policy, SetPolicy};
 
-use super::review::entries;
+use super::impact::entries;
 use crate::failure::{Result, if_permitted};
 use crate::pages::heads::policy_info;
 use crate::text;

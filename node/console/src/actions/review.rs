@@ -9,7 +9,8 @@ use millstream_streams::{
 };
 
 use super::form::checksum;
-use super::{impact, policy_review, schedules};
+use super::impact::{self, entries};
+use super::{policy_review, schedules};
 use crate::failure::{Failure, Result};
 use crate::parameters::Parameters;
 use crate::position::exact_duration;
@@ -114,15 +115,6 @@ async fn effects(visit: &Visit, command: &Command) -> Result<Vec<String>> {
 fn key_field_of(visit: &Visit, stream: &StreamName) -> Option<String> {
     let field = visit.admin.key_field_of(stream)?.field?;
     Some(text::line(&field, 200))
-}
-
-pub(super) fn entries(amount: Amount) -> String {
-    let entries = text::counted(amount.number(), "entry", "entries");
-    match amount {
-        Amount::Exactly(_) => entries,
-        Amount::About(_) => format!("about {entries}"),
-        Amount::MoreThan(_) => format!("more than {entries}"),
-    }
 }
 
 async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Result<Vec<String>> {
