@@ -110,10 +110,7 @@ class Cluster:
 
     def errors(self, node: int) -> dict[str, int]:
         with self.connect(node) as client:
-            counts = {name: value["count"] for name, value in client.info("errorstats").items()}
-        # `send` hangs up when it has seen enough, and the node then refuses the remaining requests with this error.
-        counts.pop("errorstat_LOADING", None)
-        return counts
+            return {name: value["count"] for name, value in client.info("errorstats").items()}
 
     def send_checked(self, node: int, parts: Iterable[bytes], *has_seen_enough: Callable[[], bool]) -> None:
         """Fails if a request gets an error, because the case would then not test its command."""
