@@ -154,7 +154,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts it and waits until it leads and is registered. After that the log does not change by itself.
+    /// Starts it and waits until it leads, is registered and has its first administrator, if one is configured. After that the log does
+    /// not change by itself.
     pub async fn start(adjust: impl FnOnce(&mut Config)) -> Self {
         Self::start_in(Directory::world, adjust).await
     }
@@ -167,6 +168,10 @@ impl Node {
             leads && node.status().members.iter().all(|member| !member.client_address.is_empty())
         })
         .await;
+        let replica = node.server.replica();
+        if replica.config().security.administrator.is_some() {
+            eventually("administrator", || replica.reads().users().changed_at != 0).await;
+        }
         node
     }
 
