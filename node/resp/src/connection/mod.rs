@@ -317,7 +317,8 @@ impl Connection {
         self.deadline.check()?;
         // The client will send a request again if it gets no reply to it.
         if self.lacks_reply || self.wire.has_unsent() && self.wire.send_some().await.is_err() {
-            self.closing = true;
+            // Nobody gets this error, so it must not count among the errors of the node.
+            (self.closing, self.lacks_reply) = (true, true);
             return Err(Unavailable::NotReady.into());
         }
         Ok(Instant::now())
