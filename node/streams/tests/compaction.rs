@@ -289,6 +289,11 @@ fn what_would_lose_the_last_entries_of_keys_is_refused() {
     for request in ["XGROUP POLICY jobs g DEADLETTER s", "XGROUP QUEUE jobs g DEADLETTER s"] {
         assert!(is_invalid(&mut node, request), "{request}");
     }
+    node.run("XDEFAULTS SET job* POLICY LEASE 100 DEADLETTER s");
+    assert!(is_invalid(&mut node, "XGROUP CREATE jobs other 0"));
+    let Ok(Reply::DefaultsApplied(applied)) = node.run("XDEFAULTS APPLY job* 0").outcome else { panic!() };
+    assert!(applied.changes.len() == 1 && applied.changes[0].problem.is_some(), "{applied:?}");
+    node.run("XDEFAULTS DEL job*");
     let retention = Some(Retention { max_length: Some(1), ..Retention::default() });
     let (stream, idempotency_duration_s, idempotency_keys_max) = (name("s"), None, None);
     let configure =

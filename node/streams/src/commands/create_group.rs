@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::set_policy::check_dead_letter_stream;
 use crate::stream::config::StreamDefaults;
 use crate::stream::counters::Counters;
 use crate::stream::dead_letter;
@@ -77,11 +78,12 @@ impl Apply for CreateGroup {
             }
             _ => {}
         }
-        let incarnation = keyspace.next_incarnation();
         let source = keyspace.stream(&self.stream).filter(|_| 0 < keyspace.defaults.len());
         let source =
             source.map_or(Ok(None), |it| dead_letter::source(&it.entries, self.stream.db(), context.blocks))?;
         let policy = keyspace.defaults.for_stream(&self.stream, source.as_ref()).policy.map(rules.complete_policy);
+        check_dead_letter_stream(keyspace, None, policy.as_ref())?;
+        let incarnation = keyspace.next_incarnation();
         let mut stream = keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use super::key_field::check_key_field;
-use super::set_policy::SetPolicy;
+use super::set_policy::{SetPolicy, check_dead_letter_stream};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::keyspace::defaults::Defaults;
@@ -265,7 +265,9 @@ impl ApplyDefaults {
         for (group, found) in stream.groups.iter().filter(|(_, it)| policy.is_some() && it.policy() != policy.as_ref())
         {
             let set_policy = context.state.rule_set().set_policy;
-            let refusal = set_policy(&mut Group::clone(found), policy.as_ref(), context.now_ms).err();
+            let refusal = check_dead_letter_stream(&context.state.keyspace, found.policy(), policy.as_ref())
+                .and_then(|()| set_policy(&mut Group::clone(found), policy.as_ref(), context.now_ms))
+                .err();
             note(Setting::Policy(group.clone()), found.policy().is_some(), refusal.as_ref());
             commands.push(SetPolicy {
                 stream: name.clone(),

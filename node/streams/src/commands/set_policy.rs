@@ -47,21 +47,6 @@ impl SetPolicy {
         self.policy.as_deref().is_some_and(|policy| is_whole(policy) && policy.needs_newest_level())
     }
 
-    /// In a compacted stream, dead letters would replace each other, and the entries of their keys. A user who compacts the present
-    /// dead-letter stream has asked for that.
-    fn check_dead_letter_stream(&self, keyspace: &Keyspace) -> Result<(), Refusal> {
-        let Ok((_, group)) = keyspace.find_group(&self.stream, &self.group) else { return Ok(()) };
-        let Some(name) = self.resolve(group.policy()).and_then(|policy| policy.dead_letter_stream) else {
-            return Ok(());
-        };
-        let is_new = group.policy().is_none_or(|policy| policy.dead_letter_stream.as_ref() != Some(&name));
-        if is_new && keyspace.stream(&name).is_some_and(|stream| stream.entries.compaction().is_some()) {
-            let problem = "must not be a compacted stream, in which dead letters would replace other entries";
-            return Err(Refusal::invalid("policy.dead_letter_stream", problem));
-        }
-        Ok(())
-    }
-
     /// The options that a group with the policy `current` gets.
     pub(crate) fn resolve(&self, current: Option<&Policy>) -> Option<Policy> {
         let (Some(given), Some(options)) = (&self.policy, &self.update) else {
@@ -79,6 +64,22 @@ pub struct PolicySet {
     #[n(0)]
     #[cbor(with = "codec::flag", has_nil)]
     pub lacks_backoff: bool,
+}
+
+/// In a compacted stream, dead letters would replace each other, and the entries of their keys. A user who compacts the present
+/// dead-letter stream has asked for that.
+pub(super) fn check_dead_letter_stream(
+    keyspace: &Keyspace,
+    old: Option<&Policy>,
+    new: Option<&Policy>,
+) -> Result<(), Refusal> {
+    let Some(name) = new.and_then(|policy| policy.dead_letter_stream.as_ref()) else { return Ok(()) };
+    let is_new = old.is_none_or(|policy| policy.dead_letter_stream.as_ref() != Some(name));
+    if is_new && keyspace.stream(name).is_some_and(|stream| stream.entries.compaction().is_some()) {
+        let problem = "must not be a compacted stream, in which dead letters would replace other entries";
+        return Err(Refusal::invalid("policy.dead_letter_stream", problem));
+    }
+    Ok(())
 }
 
 impl Apply for SetPolicy {
@@ -106,7 +107,9 @@ impl Apply for SetPolicy {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
         let rules = context.state.rule_set();
-        self.check_dead_letter_stream(&context.state.keyspace)?;
+        if let Ok((_, group)) = context.state.keyspace.find_group(&self.stream, &self.group) {
+            check_dead_letter_stream(&context.state.keyspace, group.policy(), self.resolve(group.policy()).as_ref())?;
+        }
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
