@@ -112,6 +112,8 @@ fn a_policy_that_skips_or_expires_the_backlog_needs_a_confirmation() {
         review.check(200, &["matches none of the 3 newest entries", "on separate lines", "may then delete them"]);
         let review = browser.post(link, "dead-letters=s:dead&max-wait=1h").await;
         review.check(200, &["This makes dead letters of 2 entries that the group has not read."]);
+        let review = browser.post(link, "dead-letters=s:dead&deadline=due").await;
+        review.check(200, &["anything but Unix milliseconds. That includes the backlog."]);
         assert_eq!(redis.ask("XINFO POLICY s g").await, before);
         browser.post(link, &format!("{filter}%0D%0Asms")).await.check(303, &[]);
     });

@@ -24,6 +24,13 @@ pub(super) async fn effects(visit: &Visit, command: &SetPolicy) -> Result<Vec<St
     {
         sentences.extend(expired_entries(visit, command, wait_ms).await?);
     }
+    if new.deadline_field.is_some() && new.deadline_field != old.deadline_field {
+        sentences.push(
+            "An entry becomes a dead letter if this field has a past time, or anything but Unix milliseconds. That includes the \
+             backlog."
+                .to_owned(),
+        );
+    }
     sentences.extend(hidden_dead_letters(visit, command, &old, &new).await?);
     Ok(sentences)
 }
