@@ -7,8 +7,8 @@ use super::failure::Result;
 use super::parameters::Parameters;
 use super::reason;
 
-fn finder(text: &str) -> Finder<'static> {
-    Finder::new(text).into_owned()
+fn finder(parameters: &Parameters, name: &str) -> Option<Finder<'static>> {
+    parameters.search(name).map(|text| Finder::new(&text).into_owned())
 }
 
 /// The value of the key field whose entries are meant.
@@ -24,7 +24,7 @@ pub(super) struct EntryFilter {
 
 impl EntryFilter {
     pub(super) fn of(parameters: &Parameters) -> Self {
-        Self { field: parameters.get("field").map(str::to_owned), value: parameters.get("value").map(finder) }
+        Self { field: parameters.search("field"), value: finder(parameters, "value") }
     }
 
     pub(super) fn is_search(&self) -> bool {
@@ -51,7 +51,7 @@ impl LetterFilter {
     pub(super) fn of(parameters: &Parameters) -> Result<Self> {
         let (stream, group) = parameters.stream_and_group()?;
         let reason = parameters.get("reason").map(str::to_owned);
-        Ok(Self { stream, group, reason, text: parameters.get("text").map(finder) })
+        Ok(Self { stream, group, reason, text: finder(parameters, "text") })
     }
 
     pub(super) fn is_search(&self) -> bool {

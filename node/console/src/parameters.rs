@@ -6,7 +6,7 @@ use millstream_streams::limits::DATABASES;
 use millstream_streams::{ConsumerName, EntryId, GroupName, ScheduleName, StreamName};
 
 use super::failure::{Failure, Result, sentence};
-use super::links;
+use super::{links, quoted};
 
 /// The rows that can be selected for one action. A page has fewer.
 const SELECTED_MAX: usize = 100;
@@ -23,6 +23,19 @@ impl Parameters {
     /// The first value with this name, unless it is empty.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         Some(self.text(name)).filter(|value| !value.is_empty())
+    }
+
+    /// The text of a search box, unless it is empty. A pasted text often has a space at its end, and would find nothing. So such spaces
+    /// count only within double quotes, as in the other forms.
+    pub(super) fn search(&self, name: &str) -> Option<String> {
+        let text = self.text(name).trim();
+        if text.is_empty() {
+            return None;
+        }
+        match quoted::parse(text).map(String::from_utf8) {
+            Ok(Ok(unquoted)) if !unquoted.is_empty() => Some(unquoted),
+            _ => Some(text.to_owned()),
+        }
     }
 
     pub(super) fn all<'p>(&'p self, name: &str) -> impl Iterator<Item = &'p str> {

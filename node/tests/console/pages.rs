@@ -171,6 +171,12 @@ fn lists_and_searches_continue_on_further_pages() {
             ("/streams?streams=item", &all),
             ("/stream/groups?stream=s", &all),
             ("/keys?match=item", &all),
+            // Spaces at the ends of a search count only in double quotes.
+            ("/stream?stream=s&field=kind+&value=+even", &even),
+            ("/stream?stream=s&value=%22even+%22", &[]),
+            ("/streams?streams=item+", &all),
+            ("/stream/groups?stream=s&groups=item+", &all),
+            ("/keys?match=item+", &all),
             ("/key?key=list", &all),
             ("/key?key=hash", &all),
         ] {

@@ -260,8 +260,9 @@ fn of_letters(parameters: &Parameters) -> Result<Form> {
         return Err(nothing_selected());
     }
     let mut form = of_group(parameters, "/group/dead-letters")?;
-    for (label, name) in [("Reason", "reason"), ("Contains", "text")] {
-        if let Some(value) = parameters.get(name) {
+    let reason = parameters.get("reason").map(str::to_owned);
+    for (label, value) in [("Reason", reason), ("Contains", parameters.search("text"))] {
+        if let Some(value) = value {
             form.subjects.push((label, text::line(value.as_bytes(), 300)));
         }
     }

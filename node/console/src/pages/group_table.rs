@@ -54,7 +54,8 @@ impl<'a> GroupTable<'a> {
         let named = FILTERS.into_iter().find(|(_, name, _)| *name == parameters.text("show"));
         let (filter, ..) = named.ok_or_else(|| Failure::invalid("The list has no such filter."))?;
         let names_streams = !matches!(streams, StreamFilter::One(_));
-        let wanted = GroupList { streams, name: parameters.text("groups").to_owned(), filter, rows: list.rows };
+        let name = parameters.search("groups").unwrap_or_default();
+        let wanted = GroupList { streams, name, filter, rows: list.rows };
         let report = admin.list_groups(caller, &wanted).await?;
         let pager = list.pager(report.count_of(filter), frame.now_ms.saturating_sub(report.time_ms));
         Ok(Self { list, report, pager, names_streams, filter })

@@ -31,13 +31,13 @@ struct Keys<'a> {
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { caller, frame, parameters, .. } = visit;
     let db = parameters.database()?;
-    let pattern = parameters.text("match");
+    let pattern = parameters.search("match").unwrap_or_default();
     if NAME_BYTES_MAX < pattern.len() {
         return Err(Failure::invalid(format!("The pattern must not be longer than {NAME_BYTES_MAX} bytes.")));
     }
     // Without a wildcard, users expect the keys that contain the text.
     let glob = if pattern.contains(['*', '?', '[']) {
-        pattern.to_owned()
+        pattern.clone()
     } else {
         format!("*{}*", pattern.replace('\\', "\\\\"))
     };
@@ -66,5 +66,5 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     }
     let first = start.map(|_| parameters.link("/keys", &["db", "match"], &[]));
     let next = (cursor != "0").then(|| parameters.link("/keys", &["db", "match"], &[("cursor", &cursor)]));
-    Ok(render(&Keys { frame, db, pattern, keys, first, next }))
+    Ok(render(&Keys { frame, db, pattern: parameters.text("match"), keys, first, next }))
 }

@@ -30,7 +30,7 @@ struct Overview<'a> {
 
 impl Overview<'_> {
     fn is_filtered(&self) -> bool {
-        self.parameters.get("streams").is_some() || self.parameters.get("groups").is_some()
+        self.parameters.search("streams").is_some() || self.parameters.search("groups").is_some()
     }
 
     /// The sums of each filter have their own charts.
@@ -58,7 +58,8 @@ fn describe_quota(prefix: &[u8], limit: QuotaLimit, max: u64) -> String {
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { admin, caller, frame, parameters, .. } = visit;
-    let table = GroupTable::read(visit, "/", StreamFilter::Containing(parameters.text("streams").to_owned())).await?;
+    let streams = StreamFilter::Containing(parameters.search("streams").unwrap_or_default());
+    let table = GroupTable::read(visit, "/", streams).await?;
     let reached = admin.reached_quotas(caller);
     let mut quotas: Vec<_> =
         reached.iter().take(QUOTAS_MAX).map(|(prefix, limit, max)| describe_quota(prefix, *limit, *max)).collect();

@@ -48,7 +48,7 @@ impl Streams<'_> {
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { admin, caller, frame, parameters, .. } = visit;
     let list = SortedList::new("/streams", parameters, COLUMNS, StreamColumn::Name)?;
-    let wanted = StreamList { name: parameters.text("streams").to_owned(), rows: list.rows };
+    let wanted = StreamList { name: parameters.search("streams").unwrap_or_default(), rows: list.rows };
     let page = admin.list_streams(caller, &wanted).await?;
     let names = || page.streams.iter().map(|(name, _)| name);
     let is_compacted = |name: &&StreamName| admin.key_field_of(name).is_some_and(|info| info.compaction.is_some());
