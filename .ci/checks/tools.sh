@@ -40,7 +40,11 @@ install_conda_tool() {
       return 1
     fi
     rm -rf "$folder"
-    micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$name=$version" >&2
+    # With --quiet, micromamba can fail without a word.
+    if ! micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$name=$version" >&2; then
+      echo "error: $name $version cannot be installed from conda-forge" >&2
+      return 1
+    fi
     touch "$folder/complete"
   fi
   PATH=$folder/bin:$PATH

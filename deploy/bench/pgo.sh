@@ -7,7 +7,7 @@
 # COUNTS is a file *.profdata that an earlier run has left in target/pgo. After a small fix, that saves two thirds of the time.
 # The functions that have changed are then compiled without counts.
 #
-# Needs micromamba, which downloads Redis's load generator and the tools of the compiler's version of LLVM.
+# Needs micromamba, which downloads Redis's load generator, and rustup, which adds the component llvm-tools to the toolchain.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,8 +16,6 @@ CLUSTER_PROFILE=dist
 source "$here/common.sh"
 # shellcheck source=SCRIPTDIR/values.sh
 source "$here/values.sh"
-# shellcheck source=SCRIPTDIR/../../.ci/checks/tools.sh
-source "$here/../../.ci/checks/tools.sh"
 
 [[ $# == 0 || ($# == 1 && -f $1) ]] || servers_fail "usage: deploy/bench/pgo.sh [COUNTS]" || exit 2
 directory=$(CLUSTER_PROFILE=pgo cluster_binary '')
@@ -83,7 +81,8 @@ if (($# == 1)); then
 else
   create_servers_dir "${TMPDIR:-/tmp}"
   servers_find_redis >&2
-  install_conda_tool llvm-tools "$(rustc --version --verbose | sed -n 's/^LLVM version: //p')" >&2
+  # The format of the counts changes with the version of LLVM, so only the compiler's own tools are sure to read them.
+  rustup component add llvm-tools >&2
   cluster_build_clients
   build_node -Cprofile-generate
 
@@ -91,7 +90,7 @@ else
   train 1 0 >&2
   # The second start also covers the loading of a state, several threads, and calls through a follower.
   train 3 1 >&2
-  llvm-profdata merge --output "$SERVERS_DIR/merged" "$SERVERS_DIR"/*.profraw
+  "$(rustc --print target-libdir)/../bin/llvm-profdata" merge --output "$SERVERS_DIR/merged" "$SERVERS_DIR"/*.profraw
   # A new name makes cargo compile the libraries again.
   counts=$directory/$(cksum <"$SERVERS_DIR/merged" | cut -d ' ' -f 1).profdata
   mv "$SERVERS_DIR/merged" "$counts"
