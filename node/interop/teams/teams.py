@@ -100,8 +100,27 @@ def measure(calls, done):
                 return waits, errors
 
 
+def sync(folder):
+    """Stores a byte on the disk that all nodes share."""
+    with (folder / "probe").open("ab", buffering=0) as file:
+        file.write(b"x")
+        os.fdatasync(file)
+
+
+def await_quiet_disk(folder):
+    """Waits until no sync has taken 50 ms for 5 s, but at most a minute. Syncs stall while a disk frees the last run's files."""
+    end = time.monotonic() + 60
+    while time.monotonic() < end:
+        done = threading.Event()
+        threading.Timer(5, done.set).start()
+        waits, _ = measure([lambda: sync(folder)], done)
+        if max(waits) < 0.05:
+            return
+
+
 def run(stack, folder, mistake, has_limits):
     """Prints a row, and returns whether the other teams were protected."""
+    await_quiet_disk(folder)
     cluster = Cluster(stack, folder, has_small_disks=mistake == "never-trimmed")
     shop, mail, crm = (cluster.add_team(name, has_limits) for name in ["shop", "mail", "crm"])
     resp_port, grpc_ports = cluster.nodes.resp_ports[cluster.leader], cluster.nodes.grpc_ports
@@ -113,6 +132,8 @@ def run(stack, folder, mistake, has_limits):
     pool, done = stack.enter_context(ThreadPoolExecutor()), threading.Event()
     stack.callback(done.set)
     measurements = [pool.submit(measure, calls, done) for calls in teams]
+    # It excuses nothing, but shows whether a long wait was that of the disk.
+    syncs = pool.submit(measure, [lambda: sync(folder)], done)
     command = [sys.executable, "-B", mistakes.__file__, mistake, resp_port, grpc_ports[cluster.leader], shop]
     process = launcher.start(stack, command, folder / "shop.log", stdout=subprocess.PIPE, stderr=None)
     result = process.stdout.readline().decode().strip()
@@ -124,7 +145,7 @@ def run(stack, folder, mistake, has_limits):
 
     waits = [wait for measured in measurements for wait in measured.result()[0]]
     errors = [error for measured in measurements for error in measured.result()[1]]
-    times = [f"{1000 * statistics.median(waits):.1f}", f"{1000 * max(waits):.0f}"]
+    times = [f"{1000 * statistics.median(waits):.1f}", f"{1000 * max(waits):.0f}", f"{1000 * max(syncs.result()[0]):.0f}"]
     failures = f"{len(errors)}: {errors[0][:50]}" if errors else "0"
     print("|", " | ".join([mistake, "yes" if has_limits else "no", *times, failures, named, result[:70]]), "|")
     return not errors and max(waits) <= WAIT_MAX and (named == "shop" or mistake == "none")
@@ -136,7 +157,8 @@ def main():
     parser.add_argument("--compare", action="store_true", help="also make each mistake without limits")
     options = parser.parse_args()
     full_disk.isolate_mounts()
-    print("| mistake | limits | median wait, ms | longest wait, ms | errors of the others | first in top | shop gets |")
+    times = "median wait, ms | longest wait, ms | longest sync of the disk, ms"
+    print(f"| mistake | limits | {times} | errors of the others | first in top | shop gets |")
     failed = []
     for mistake in options.mistake or mistakes.MISTAKES:
         for has_limits in [False, True] if options.compare else [True]:
