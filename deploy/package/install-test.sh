@@ -33,7 +33,8 @@ test_deb() {
     # All settings in the comments of the configuration file are valid if their files exist.
     millstream certs certs --hosts stream-1.example.net
     echo admin:0123456789abcdef >certs/admin
-    echo 0123456789abcdef >certs/secret
+    echo 0123456789abcdef >certs/cluster-secret
+    echo fedcba9876543210 >certs/metrics-token
     printf 'aws_access_key_id = id\naws_secret_access_key = key\n' >certs/archive-credentials
     install -o millstream-node -m 400 -t /etc/millstream certs/*
     sed 's/^#\([a-z-]* = \)/\1/' /etc/millstream/node.toml >all.toml
