@@ -200,7 +200,7 @@ table! {
 
     // The switch to a standby.
     WritesInFlightPassHold: OneSiteWrites, ["switch_with_crashes"];
-    HoldNotStored: OneSiteWrites, ["switch_with_crashes"];
+    HoldNotStored: OneSiteWrites, ["first_site_returns"];
     FinalSwitchAborted: OneSiteWrites, ["switch_and_abort"];
     LaggingStandbyFounds: SwitchLosesNothing, ["switch_and_abort"];
 
