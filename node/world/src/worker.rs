@@ -111,7 +111,6 @@ mod os {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Clock, SystemClock};
 
     #[tokio::test]
     async fn a_job_that_panics_does_not_end_the_worker() {
@@ -123,6 +122,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn the_cpu_time_is_that_of_the_workers_thread() {
+        use crate::{Clock, SystemClock};
+
         let worker = Worker::start("test").expect("a thread");
         let read = || SystemClock::new().thread_cpu();
         let (before, between, after) = (worker.run(read).await, worker.cpu_time(), worker.run(read).await);
