@@ -17,7 +17,8 @@ class Upgrade:
 
     def back_up_and_begin(self) -> None:
         try:
-            self._sites.cli("backup", self._folder / "before-upgrade.backup")
+            # The last release cannot copy offloaded entries, so the upgrade notes ask for this flag.
+            self._sites.cli("backup", "--without-offloaded", self._folder / "before-upgrade.backup")
         finally:
             self.begin()
 
