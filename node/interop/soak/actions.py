@@ -72,11 +72,18 @@ class Actions:
 
     def backlog(self, jobs: int) -> None:
         with self._without_workers():
-            self.applications.add_backlog(jobs)
+            self.applications.add_more("jobs", jobs)
         # With a backlog, the workers certainly have jobs when they die.
         self.applications.wait_for_progress()
         self.restart_workers(signal.SIGKILL)
         self.applications.wait_until_caught_up()
+
+    def fill_caches(self, events: int) -> None:
+        """Fills the block cache of each node, which the fixed rate of events would need half an hour for.
+
+        The backlog does not fill it for long, because a node removes the deleted blocks of a group with fairness from its cache.
+        """
+        self.applications.add_more("events", events)
 
     def undo(self) -> None:
         """docs/operations/undo.md: a trim removes waiting jobs, and the workers pass that gap before someone notices."""

@@ -70,12 +70,13 @@ class Applications:
         while self._workers:
             stop(self._workers.popitem()[1], how)
 
-    def add_backlog(self, count: int) -> None:
+    def add_more(self, name: str, count: int) -> None:
+        """Adds jobs or events beyond the fixed rate."""
         commands = self._producers["producer"].stdin
         assert commands
-        goal = len(self.jobs("jobs").added) + count
-        commands.write(b"%d\n" % count)
-        eventually("the backlog", lambda: len(self.jobs("jobs").added) >= goal, 600)
+        goal = len(self.jobs(name).added) + count
+        commands.write(f"{name} {count}\n".encode())
+        eventually(f"{count} more {name}", lambda: len(self.jobs(name).added) >= goal, 600)
 
     def wait_for_progress(self) -> None:
         goals = {name: len(self.jobs(name).done) + 5 for name in QUEUES}

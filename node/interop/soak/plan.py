@@ -10,7 +10,7 @@ from features import Features
 from upgrade import Upgrade
 
 MINUTES = 90
-# The trends are judged between the steps at these minutes. The backlog has filled the caches by then. In between, only the nodes
+# The trends are judged between the steps at these minutes. The caches are full by then. In between, only the nodes
 # with the number 3 are restarted, because a restart hides a leak.
 STEADY = (27, 80)
 
@@ -62,6 +62,8 @@ def plan(do: Actions, upgrade: Upgrade, features: Features, is_full: bool) -> li
         Step(16, "kill all nodes", lambda: do.lab("kill all"), may_fire=["first/NoLeader"], is_outage=True),
         Step(17, "backlog, and kill the workers", lambda: do.backlog(100_000 if is_full else 5_000), stops_workers=True),
         Step(23, "wrong trim and undo", do.undo, trimmed[:1], trimmed, alert_window=900, stops_workers=True),
+        # 2,400 events are 73 MiB, and a cache takes 64 MiB of new blocks.
+        Step(25, "fill the caches", lambda: do.fill_caches(2_400 if is_full else 100)),
         Step(27, "wipe a follower", lambda: do.lab("wipe 3")),
         Step(31, "kill the leader", lambda: do.lab("kill 3", 100 if is_full else 80, leader=3), down),
         Step(36, "withhold the replies to clients", lambda: do.lab("partition 1,2,3 clients --one-way", brief), is_outage=True),

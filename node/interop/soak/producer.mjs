@@ -1,4 +1,4 @@
-// Adds work at fixed rates until SIGTERM, and reads old events. Each line of input is a number of further jobs to add as a backlog.
+// Adds work at fixed rates until SIGTERM, and reads old events. A line of input asks for more: `jobs 5000` or `events 200`.
 import { open } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -67,7 +67,12 @@ async function probeMachine() {
 }
 
 createInterface(process.stdin).on('line', async (line) => {
-  for (let added = 0; added < Number(line); added += 500) await Promise.all([add('jobs', 500), add('bullmq', 25), sleep(400)]);
+  const [application, count] = line.split(' ');
+  if (application === 'events') {
+    for (let added = 0; added < Number(count); added += 20) await Promise.all([add('events', 20), sleep(400)]);
+  } else {
+    for (let added = 0; added < Number(count); added += 500) await Promise.all([add('jobs', 500), add('bullmq', 25), sleep(400)]);
+  }
 });
 await Promise.all([
   every(250, () => add('jobs', 10)), every(400, () => add('bullmq', 1)), every(400, () => add('go', 1)),
