@@ -84,6 +84,10 @@ for package in json.load(sys.stdin)["packages"]:
         print(pathlib.Path(package["manifest_path"]).parent)')
   mkdir "$package/tests"
   cp -r "$source/tests/support" "$source/tests/test_streams.rs" "$package/tests/"
+  if [[ $server == node ]]; then
+    # This default differs on purpose (docs/reference/redis.md). As an expected failure, the test of XCFGSET would end at its first use.
+    sed -i -E 's/(const IDMP_DEFAULT_MAXSIZE: \w+ =) 100;/\1 10_000;/' "$package/tests/test_streams.rs"
+  fi
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/published}
   cargo test --quiet --locked --manifest-path "$package/Cargo.toml" --test test_streams --no-run </dev/null >&2
   if [[ $server == node ]]; then
