@@ -56,9 +56,10 @@ fn leaked_connections_on_all_ports_leave_files_for_the_node_its_peers_and_probes
         std::thread::sleep(Duration::from_millis(50));
     }
     assert_eq!(ask(&established, "AUTH other password"), "+OK\r\n");
-    // The oldest connections are closed once they count as idle. Until then, the newest ones are refused.
+    // The oldest connections are closed once they count as idle. Until then, the newest ones are refused. The newest one is
+    // asked first, because a request before all are accepted would make the oldest one active again.
     let has_lost_some =
-        |leaked: &[TcpStream]| [0, FILES_MAX - 1].iter().any(|n| ask(&leaked[*n], "PING") != "+PONG\r\n");
+        |leaked: &[TcpStream]| [FILES_MAX - 1, 0].iter().any(|n| ask(&leaked[*n], "PING") != "+PONG\r\n");
     let leaked_redis = leak(redis);
     assert!(has_lost_some(&leaked_redis));
     run(async {
