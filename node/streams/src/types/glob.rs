@@ -4,7 +4,14 @@
 const PREPARATION_STEPS: usize = 2_000;
 
 /// Whether all of `text` matches `pattern`.
-pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
+pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
+    // Most patterns are a prefix and a star, and most texts lack that prefix.
+    while let [wanted, rest @ ..] = pattern
+        && !matches!(wanted, b'*' | b'?' | b'[' | b'\\')
+    {
+        let Some(others) = text.strip_prefix(&[*wanted]) else { return false };
+        (pattern, text) = (rest, others);
+    }
     let steps_max = PREPARATION_STEPS + 4 * (pattern.len() + text.len());
     matches_by_trying(pattern, text, steps_max).unwrap_or_else(|| matches_in_one_pass(pattern, text))
 }
@@ -183,6 +190,7 @@ mod tests {
             for text in &candidates {
                 let expected = matches_by_trying(&pattern, text, usize::MAX);
                 assert_eq!(Some(matches_in_one_pass(&pattern, text)), expected, "{}", pattern.escape_ascii());
+                assert_eq!(Some(matches(&pattern, text)), expected, "{}", pattern.escape_ascii());
             }
         }
     }
