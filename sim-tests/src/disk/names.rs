@@ -10,18 +10,19 @@ use super::steps::Step;
 impl State {
     /// Drops inodes that are not open and that no name refers to, including names that a power loss might restore.
     pub(super) fn drop_unreachable(&mut self) {
-        let mut reached = std::collections::BTreeSet::new();
+        // This runs whenever a file is closed, and a set is slow in a build that is not optimised.
+        let mut is_reached = vec![false; self.inode_next as usize];
         let mut todo = vec![ROOT];
         todo.extend(self.open.keys());
         while let Some(inode) = todo.pop() {
-            if reached.insert(inode)
+            if !std::mem::replace(&mut is_reached[inode as usize], true)
                 && let Some(Inode::Directory(directory)) = self.inodes.get(&inode)
             {
                 todo.extend(directory.volatile.values().chain(directory.durable.values()));
                 todo.extend(directory.unsynced.iter().filter_map(Rename::inode));
             }
         }
-        self.inodes.retain(|inode, _| reached.contains(inode));
+        self.inodes.retain(|inode, _| is_reached[*inode as usize]);
     }
 
     /// Closes one handle of this file.
