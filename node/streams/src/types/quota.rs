@@ -205,6 +205,8 @@ impl From<QuotaUsage> for Usage {
 impl Add for Usage {
     type Output = Self;
 
+    // Each change of a stream adds several usages that are mostly zeros. The checks for overflow keep the compiler from inlining that.
+    #[inline(always)]
     fn add(self, other: Self) -> Self {
         Self {
             total: self.total + other.total,
