@@ -8,7 +8,7 @@ use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Moves a group's position forwards or backwards (XGROUP SETID). Waiting and deferred entries up to there count as
-/// read. In a group with a policy, the pending entries after the position are [delivered again](crate::stream::group::moves::replay).
+/// read. In a group with a policy, the pending entries after the position are delivered again.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupPosition {
     #[n(0)]
