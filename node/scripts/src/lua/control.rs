@@ -8,17 +8,24 @@ use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::panic::resume_unwind;
 
 use millstream_streams::ClusterLimit;
-use mlua::{Error, Result};
+use mlua::{Error, Lua, Result};
 
 use super::alarm::Due;
 use crate::host::{Abort, Host};
+use crate::limits::CALL_VALUES_MAX;
+
+/// The size of a value on Luau's stack.
+const VALUE_BYTES: usize = 16;
 
 /// The limits of one run, and its host.
 pub(super) struct Control<'a> {
     host: RefCell<&'a mut dyn Host>,
     /// Set when the host must be polled, and after an abort.
     due: &'a Due,
+    lua: &'a Lua,
     pub(super) memory_bytes_max: usize,
+    /// The greatest size of Lua's heap: its size at the start of the run, and `memory_bytes_max`.
+    pub(super) heap_bytes_max: usize,
     abort: OnceCell<Abort>,
     /// A panic in a function that Lua has called.
     panic: Cell<Option<Box<dyn Any + Send>>>,
@@ -27,11 +34,14 @@ pub(super) struct Control<'a> {
 }
 
 impl<'a> Control<'a> {
-    pub(super) fn new(host: &'a mut dyn Host, due: &'a Due) -> Self {
+    pub(super) fn new(host: &'a mut dyn Host, due: &'a Due, lua: &'a Lua) -> Self {
+        let memory_bytes_max = host.memory_bytes_max();
         Self {
-            memory_bytes_max: host.memory_bytes_max(),
             host: RefCell::new(host),
             due,
+            lua,
+            memory_bytes_max,
+            heap_bytes_max: lua.used_memory().saturating_add(memory_bytes_max),
             abort: OnceCell::new(),
             panic: Cell::new(None),
             limit: OnceCell::new(),
@@ -81,6 +91,14 @@ impl<'a> Control<'a> {
     #[inline]
     pub(super) fn check_size(&self, bytes: usize) -> Result<()> {
         if bytes > self.memory_bytes_max { Err(self.abort_for_memory()) } else { Ok(()) }
+    }
+
+    /// Tells whether the memory limit lets any stack grow. A stack grows by the values of one call, or by its own size, which is at
+    /// most what the script has used.
+    pub(super) fn has_memory_for_stack(&self) -> bool {
+        let free = self.heap_bytes_max.saturating_sub(self.lua.used_memory());
+        let used = self.memory_bytes_max.saturating_sub(free);
+        used.max(CALL_VALUES_MAX * VALUE_BYTES) <= free
     }
 
     pub(super) fn is_aborted(&self) -> bool {

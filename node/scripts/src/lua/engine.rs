@@ -146,11 +146,10 @@ impl Engine {
             Task::ListFunctions => (&self.sandbox.list_functions, CallFlags::default()),
         };
         let memory_bytes_max = host.memory_bytes_max();
-        let memory_limit = self.lua.used_memory().saturating_add(memory_bytes_max);
-        let context = Context::new(Control::new(host, self.alarm.due()), flags);
+        let context = Context::new(Control::new(host, self.alarm.due(), &self.lua), flags);
         let control = &context.control;
         let entered = stack::enter(&self.lua, &context, (entry, &chunk.0, &self.sandbox.globals), |stack| {
-            let called = self.alarm.during(|| self.call(stack, control, task, memory_limit));
+            let called = self.alarm.during(|| self.call(stack, control, task));
             control.finish()?;
             called.map_err(|error| control.abort_for(&error))?;
             stack.pop(|[has_returned, value, position]| {
@@ -170,11 +169,11 @@ impl Engine {
     }
 
     /// Calls an entry point of the sandbox, and pushes its three results. The arguments in `stack` are that function, the chunk,
-    /// and the globals. `memory_limit` is the greatest size of Lua's heap, in bytes.
-    fn call(&self, stack: &Stack, control: &Control, task: Task, memory_limit: usize) -> mlua::Result<()> {
+    /// and the globals.
+    fn call(&self, stack: &Stack, control: &Control, task: Task) -> mlua::Result<()> {
         // The limit does not apply to creating the arguments. The size of a request bounds them.
         let call_limited = || {
-            self.lua.set_memory_limit(memory_limit)?;
+            self.lua.set_memory_limit(control.heap_bytes_max)?;
             let called = stack.call::<3>();
             self.lua.set_memory_limit(0).and(called)
         };

@@ -40,11 +40,21 @@ globals._VERSION = "Lua 5.1"
 
 -- Errors
 
+-- Tells whether a stack could not grow. The text is the same for a lack of memory as for too many values in one call.
+local function is_stack_error(text)
+    return find(text, "stack overflow (", 1, true)
+        or find(text, "too many results to unpack$")
+        or find(text, "too many %a+ to resume$")
+end
+
 -- Every caught error passes through this function before a script sees it. It aborts the script if memory is exhausted.
 local function caught(err)
     if err == "not enough memory" or err == "memory allocation error: block too big" then
         native.abort_for_memory()
     elseif type(err) == "string" and #err < 256 then
+        if is_stack_error(err) and not native.has_memory_for_stack() then
+            native.abort_for_memory()
+        end
         local position = match(err, "^(.*)attempt to modify a readonly table$")
         if position then
             return position .. "Attempt to modify a readonly table"
@@ -75,12 +85,20 @@ local function pcall_results(ok, ...)
     return false, err, text
 end
 
+-- The handlers of this file raise no errors of their own, so they fail only if the heap or the stack is full.
+local function xpcall_results(ok, ...)
+    if not ok and ... == "error in error handling" then
+        native.abort_for_memory()
+    end
+    return results(ok, ...)
+end
+
 function globals.pcall(...)
     return pcall_results(pcall(...))
 end
 
 function globals.xpcall(body, handler)
-    return results(xpcall(body, function(err)
+    return xpcall_results(xpcall(body, function(err)
         local _, result = results(pcall(handler, caught(err)))
         return result
     end))
@@ -345,7 +363,8 @@ local function run(body, ...)
     elseif type(result) == "table" then
         return false, result[1], result[2]
     end
-    return false, "ERR " .. tostring(caught(result))
+    -- `describe` has failed.
+    native.abort_for_memory()
 end
 
 return {

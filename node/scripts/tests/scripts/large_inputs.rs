@@ -18,6 +18,13 @@ fn too_many_results_are_an_error_that_a_script_can_catch() {
         let reply = server.eval(&format!("return redis.status_reply(select(2, pcall({call})))"));
         assert_eq!(reply, "+too many results: a call can have at most 1000000 arguments and results");
     }
+    for (call, expected) in [
+        ("unpack, {}, 1, 2e6", "too many results to unpack"),
+        ("string.byte, ('x'):rep(2e6), 1, -1", "stack overflow (string slice too long)"),
+    ] {
+        let reply = server.eval(&format!("return redis.status_reply(select(2, pcall({call})))"));
+        assert!(reply.starts_with('+') && reply.ends_with(expected), "{reply}");
+    }
     // The argument takes one place.
     let most = CALL_VALUES_MAX - 1;
     assert_eq!(server.eval(&format!("return select('#', cmsgpack.unpack(('\\1'):rep({most})))")), format!(":{most}"));

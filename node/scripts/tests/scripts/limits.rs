@@ -89,6 +89,25 @@ fn the_memory_limit_cannot_be_caught() {
     }
 }
 
+/// Luau reports these as other errors than a lack of memory.
+#[test]
+fn the_memory_limit_cannot_be_caught_when_a_stack_grows() {
+    for work in [
+        "local s = ('x'):rep(8e6) unpack({}, 1, 9e5)",
+        "local s = ('x'):rep(8e6) s:byte(1, 9e5)",
+        "local s, kept = ('x'):rep(1e5), {}
+        for i = 1, 100 do kept[i] = coroutine.create(coroutine.yield) coroutine.resume(kept[i], s:byte(1, -1)) end",
+    ] {
+        assert_aborts(&mut Server::new(), work, None, "the script needs too much memory");
+    }
+}
+
+#[test]
+fn the_memory_limit_aborts_while_an_error_is_described() {
+    let reply = Server::new().eval("error(('x'):rep(9e6), 0)");
+    assert!(reply.starts_with("aborted: ERR the script needs too much memory"), "{reply}");
+}
+
 #[test]
 fn a_large_reply_aborts() {
     let reply = Server::new().eval("local t = ('x'):rep(1e4) for i = 1, 60 do t = {t, t} end return t");

@@ -9,10 +9,15 @@ use crate::lua::stack::Exit;
 
 pub(super) const FUNCTIONS: Functions = &[
     ("abort_for_memory", |call| Err(call.context.control.abort_for_memory())),
+    ("has_memory_for_stack", has_memory_for_stack),
     ("sha1", |call| call.returns_string(sha1(&call.string(1)?, || call.step(0))?)),
     ("compile", compile),
     ("find", find),
 ];
+
+fn has_memory_for_stack(call: &Call) -> Result<Exit> {
+    call.stack.push_boolean(call.context.control.has_memory_for_stack()).map(|()| Exit::Return)
+}
 
 /// `loadstring`, with the globals as the second argument.
 fn compile(call: &Call) -> Result<Exit> {
