@@ -93,8 +93,8 @@ impl<'a> Control<'a> {
         if bytes > self.memory_bytes_max { Err(self.abort_for_memory()) } else { Ok(()) }
     }
 
-    /// Tells whether the memory limit lets any stack grow. A stack grows by the values of one call, or by its own size, which is at
-    /// most what the script has used.
+    /// Tells whether the memory limit lets any stack grow. A stack grows by the values of one call, or by its own size. The
+    /// script's use of memory bounds that, unless an earlier script has left a large stack.
     pub(super) fn has_memory_for_stack(&self) -> bool {
         let free = self.heap_bytes_max.saturating_sub(self.lua.used_memory());
         let used = self.memory_bytes_max.saturating_sub(free);

@@ -85,9 +85,9 @@ local function pcall_results(ok, ...)
     return false, err, text
 end
 
--- The handlers of this file raise no errors of their own, so they fail only if the heap or the stack is full.
+-- A failed handler hides its error. Those of this file fail only for a lack of memory, or at the greatest depth of calls.
 local function xpcall_results(ok, ...)
-    if not ok and ... == "error in error handling" then
+    if not ok and ... == "error in error handling" and not native.has_memory_for_stack() then
         native.abort_for_memory()
     end
     return results(ok, ...)
@@ -363,8 +363,8 @@ local function run(body, ...)
     elseif type(result) == "table" then
         return false, result[1], result[2]
     end
-    -- `describe` has failed.
-    native.abort_for_memory()
+    local _, err = xpcall_results(false, result)
+    return false, "ERR " .. tostring(err)
 end
 
 return {

@@ -31,6 +31,14 @@ fn too_many_results_are_an_error_that_a_script_can_catch() {
 }
 
 #[test]
+fn a_handler_that_nests_too_deeply_is_no_lack_of_memory() {
+    for recursion in ["return f() + 1", "string.gsub('a', 'a', f)"] {
+        let reply = server().eval(&format!("local function f() {recursion} end return select(2, xpcall(f, f))"));
+        assert!(reply.ends_with("error in error handling"), "{recursion}: {reply}");
+    }
+}
+
+#[test]
 fn long_and_deep_inputs_give_their_result_or_an_error() {
     let mut server = server();
     for (expression, expected) in [
