@@ -201,8 +201,8 @@ def window(trial):
     trial.team.together("all are idle", lambda: None)
     trial.add(f"slow wait={gate}", *behind)
     worker.wait_for_starts(len(fast) + 1)
-    [group] = trial.redis.xinfo_groups(trial.stream)
-    check(group["pending"] > 2, "the window has not grown")
+    # The read that waited may have begun with one free place. The next one fills the window, and released entries stay pending.
+    worker.wait_for("the entries of a grown window", lambda: trial.redis.xpending(trial.stream, "billing")["pending"] > 2)
     worker.wait_for("the release of the waiting entries", lambda: trial.policy()["in-flight"] <= 2)
     seconds = time.monotonic() - worker.starts[-1].time
     # After 2 s, a worker returns them in any case.
