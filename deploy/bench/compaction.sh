@@ -17,8 +17,8 @@ Measures the named systems, by default all, each as one server, and prints a tab
 
   --keys N    the keys of the table [10000000]
 
-Builds Millstream unless MILLSTREAM_NO_BUILD=1. NATS is left out unless nats-server is in the PATH. The data is in TMPDIR, by default
-/var/tmp. The default size needs 8 GB of memory and half an hour.
+Downloads Redis 8.8 for redis-cli, and builds Millstream unless MILLSTREAM_NO_BUILD=1. NATS is left out unless nats-server is in the
+PATH. The data is in TMPDIR, by default /var/tmp. The default size needs 8 GB of memory and half an hour.
 TEXT
 }
 
@@ -118,6 +118,7 @@ measure_nats() {
 }
 
 create_servers_dir "${TMPDIR:-/var/tmp}"
+servers_find_redis
 build_with_load
 generator=$(cluster_binary millstream-bench-load)
 for system in "${systems[@]}"; do
