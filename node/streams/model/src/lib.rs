@@ -15,7 +15,10 @@
 //! those on held, redriven and scheduled entries: its users must stay below them. A group must have at most 20 partitions with a
 //! backlog and 100 tenants, and its unread entries must not be offloaded. The model has no defaults by pattern.
 //!
-//! Nor does it implement values and the expiry of keys. A log that has them must keep them outside database 0; see
+//! One rare case depends on blocks, so the model is exact there only for a stream of one block: an entry in flight is deleted,
+//! its group is moved before it, and a trim then reaches no block with a pending entry of that group.
+//!
+//! The model does not implement values and the expiry of keys. A log that has them must keep them outside database 0; see
 //! [`Model::ignores_other_databases`].
 //!
 //! [`Audit`] checks the guarantees of a group with a policy without the model.

@@ -1,5 +1,7 @@
 //! Trims and retention: deleting the oldest entries.
 
+use std::ops::RangeInclusive;
+
 use millstream_streams::limits::{BLOCK_ENTRIES, TRIM_APPROX_LIMIT_DEFAULT};
 use millstream_streams::*;
 
@@ -46,8 +48,7 @@ pub(crate) fn trim(
         }
         corners.reach_if(trimmed > 0, "6 approximate trim removed blocks");
         corners.reach_if(trimmed < exact, "6 approximate trim removed less than an exact one would");
-        (0..trimmed).for_each(|_| stream.trim_at(0, corners));
-        return Ok(trimmed);
+        return Ok(trim_entries(stream, &wanted, References::Keep, Some(trimmed), corners));
     }
     let trimmed = trim_entries(stream, &wanted, policy.references, limit, corners);
     corners.reach_if(policy.approximate && limit == Some(trimmed), "6 limit reached with DELREF or ACKED");
@@ -72,6 +73,7 @@ pub(crate) fn trim_entries(
     limit: Option<u64>,
     corners: &mut Corners,
 ) -> u64 {
+    let ids_before = stream.entries.first().zip(stream.entries.last()).map(|(first, last)| first.id..=last.id);
     let mut trimmed = 0;
     let mut at = 0;
     while let Some(entry) = stream.entries.get(at) {
@@ -100,7 +102,29 @@ pub(crate) fn trim_entries(
         stream.trim_at(at, corners);
         trimmed += 1;
     }
+    if let Some(ids_before) = ids_before
+        && references == References::Keep
+        && trimmed > 0
+    {
+        end_replays(stream, &ids_before);
+    }
     trimmed
+}
+
+/// A group cannot read the ids before the stream's first entry again, whether this trim or an earlier XDEL has deleted them.
+/// Only a group that had a pending entry among the stream's ids notices the trim.
+fn end_replays(stream: &mut Stream, ids_before: &RangeInclusive<EntryId>) {
+    let first = stream.entries.first().map(|entry| entry.id);
+    for group in stream.groups.values_mut() {
+        if !group.pending.iter().any(|pending| ids_before.contains(&pending.id)) {
+            continue;
+        }
+        for pending in &mut group.pending {
+            if first.is_none_or(|first| pending.id < first) {
+                pending.replay = None;
+            }
+        }
+    }
 }
 
 /// Trims by the stream's settings, until all limits hold.
