@@ -42,7 +42,8 @@ impl Blocks for Store {
         let mut body = Block::decode(body.clone()).map_err(|error| error.of(key))?;
         let (from, to) = key.parts_from(1);
         for (part, row) in self.rows.range(from..=to) {
-            let (_, position) = part.body_part().expect("a part's key");
+            let (_, position) =
+                part.body_part().ok_or_else(|| BlockError::Corrupt { key, problem: "not a part's key".into() })?;
             let part = Block::decode(row.clone()).map_err(|error| error.of(key))?;
             body.append_part(position, &part).map_err(|error| error.of(key))?;
         }
