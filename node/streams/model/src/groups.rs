@@ -635,6 +635,9 @@ impl Reader<'_, '_> {
                 self.group.activate(self.consumer, self.now_ms);
             }
         }
+        if delivery.ids.len() < count {
+            self.group.forget_finished_rewinds();
+        }
         for entry in &self.stream.entries {
             if entry.id <= self.group.last_id {
                 continue;

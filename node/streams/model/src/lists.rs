@@ -115,6 +115,12 @@ impl Group {
         self.rewinds.last_mut().unwrap().after = self.last_id;
     }
 
+    /// Forgets the new starts whose entries are all read. After that, setting the same position is no change.
+    pub(crate) fn forget_finished_rewinds(&mut self) {
+        let read_up_to = self.read_up_to();
+        self.rewinds.retain(|rewind| read_up_to < rewind.last);
+    }
+
     /// Returns true if the group had read an entry before it started again.
     pub(crate) fn was_read(&self, entry: &Entry) -> bool {
         self.rewinds.iter().any(|Rewind { after, last, unread, policy, ranges }| {

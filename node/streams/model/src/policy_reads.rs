@@ -230,6 +230,9 @@ impl Reader<'_, '_> {
     fn select_new(&mut self, count: usize, all_wait: bool) -> Vec<Pending> {
         let mut selected = Vec::<Pending>::new();
         let after = self.group.last_id;
+        if 0 < count {
+            self.group.forget_finished_rewinds();
+        }
         self.group.begin_lists();
         for whole @ &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
             if selected.len() == count || self.group.deferred_by.is_some() {

@@ -59,6 +59,7 @@ const REGRESSIONS: &[(&str, &str)] = &[
     ("entries_read_stops", include_str!("regressions/entries_read_stops")),
     ("ids_come_again", include_str!("regressions/ids_come_again")),
     ("replayed_entry_is_trimmed", include_str!("regressions/replayed_entry_is_trimmed")),
+    ("rewind_ends", include_str!("regressions/rewind_ends")),
 ];
 
 #[test]
