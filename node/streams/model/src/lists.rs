@@ -118,7 +118,11 @@ impl Group {
     /// Forgets the new starts whose entries are all read. After that, setting the same position is no change.
     pub(crate) fn forget_finished_rewinds(&mut self) {
         let read_up_to = self.read_up_to();
-        self.rewinds.retain(|rewind| read_up_to < rewind.last);
+        self.rewinds.retain(|rewind| {
+            // The ids that waited are unread anyway, so they need no record.
+            let mut ids = std::iter::successors(Some(rewind.last), |id| id.prev());
+            ids.find(|id| !rewind.unread.contains(id)).is_some_and(|last| read_up_to < last)
+        });
     }
 
     /// Returns true if the group had read an entry before it started again.

@@ -279,6 +279,7 @@ impl Stream {
         for pending in keeping.filter_map(|group| group.find_mut(id)) {
             corners.reach("policy: the fields of a trimmed entry were kept");
             pending.copy.get_or_insert(fields.clone());
+            pending.replay = None;
         }
         for group in self.groups.values_mut() {
             let is_lost = group.forget(&entry) || group.will_read(&entry);
