@@ -6,6 +6,8 @@
 
 /// Bytes of a stream, group or consumer name. Names are part of keys and of every command, so they must be small.
 pub const NAME_BYTES_MAX: usize = 1024;
+/// Bytes of the text form of a name, in which each byte can be escaped, and a prefix names the database.
+const NAME_TEXT_BYTES_MAX: usize = 3 * NAME_BYTES_MAX + 16;
 /// Bytes of a node's advertised address: a host name (253), a port and some reserve.
 pub const ADDRESS_BYTES_MAX: usize = 512;
 /// Bytes of a cluster id, which is part of every response header.
@@ -14,6 +16,10 @@ pub const CLUSTER_ID_BYTES_MAX: usize = 128;
 pub const FIELDS_MAX: usize = 16_384;
 /// Bytes of names and values of an entry: 32 MiB. The node enforces its own, smaller limit.
 pub const ENTRY_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Fields of a stored entry. A dead letter adds six about its origin, and must keep all fields of the largest entry.
+pub const STORED_FIELDS_MAX: usize = FIELDS_MAX + 6;
+/// Bytes of names and values of a stored entry. A dead letter adds three names, a reason, and less than 1 KiB of other text.
+pub const STORED_ENTRY_BYTES_MAX: usize = ENTRY_BYTES_MAX + 3 * NAME_TEXT_BYTES_MAX + REASON_BYTES_MAX + 1024;
 /// Bytes of an encoded command of any kind: 33 MiB, sufficient for the largest entry with its headers and names. A node
 /// refuses a larger command before it is proposed, since a log entry must fit into one message between nodes.
 pub const COMMAND_BYTES_MAX: usize = ENTRY_BYTES_MAX + 1024 * 1024;
@@ -339,10 +345,12 @@ pub const AUTOCLAIM_SCAN_FACTOR: usize = 10;
 
 /// The maximum size of an encoded append besides the names and values of its entry: 5 bytes for the length of each of
 /// them, the stream, the producer, its key, and 1 KiB for numbers.
-const APPEND_OVERHEAD_BYTES_MAX: usize = 2 * FIELDS_MAX * 5 + NAME_BYTES_MAX + 2 * PRODUCER_BYTES_MAX + 1024;
+const APPEND_OVERHEAD_BYTES_MAX: usize = 2 * STORED_FIELDS_MAX * 5 + NAME_BYTES_MAX + 2 * PRODUCER_BYTES_MAX + 1024;
 
-const _: () =
-    assert!(ENTRY_BYTES_MAX + APPEND_OVERHEAD_BYTES_MAX <= COMMAND_BYTES_MAX, "the largest entry fits into a command");
+const _: () = assert!(
+    STORED_ENTRY_BYTES_MAX + APPEND_OVERHEAD_BYTES_MAX <= COMMAND_BYTES_MAX,
+    "the largest entry fits into a command"
+);
 const _: () = assert!(PIPELINE_LARGE_WORK <= PLAN_BLOCKS_MAX as u64 && PIPELINE_LARGE_WORK <= COUNT_MAX as u64);
 const _: () = assert!(BLOCK_ENTRIES <= u128::BITS as usize, "deleted entries of a block are bits of a u128");
 const _: () = assert!(SESSION_WINDOW.is_multiple_of(SESSION_PAGE_REPLIES), "a window is a whole number of pages");

@@ -308,18 +308,3 @@ fn redriven_entries_are_limited_in_bytes() {
     log.run(Ack { stream: orders(), group: billing(), ids: ids[..1].to_vec() });
     assert_eq!(log.run(redrive), Redriven { redriven: 1, skipped: 0, next: None }.into());
 }
-
-#[test]
-fn the_dead_letter_of_the_largest_entry_has_only_its_origin_and_can_be_redriven() {
-    let mut log = Log::with(0);
-    log.create_group(Policy { lease_ms: Some(1), ..one_delivery() });
-    let sized = |bytes| Fields::from_pairs([("n", vec![b'x'; bytes])]).ok();
-    log.run(Append { fields: (0..=ENTRY_BYTES_MAX).rev().find_map(sized).unwrap(), ..append(None) });
-    let (ids, _) = log.read();
-    log.fire(Timer::Retries { stream: orders(), group: billing() });
-    log.fire(Timer::DeadLetters { stream: orders(), group: billing() });
-    let (dead_letter_stream, start, end) = (StreamName::new("failed").unwrap(), EntryId::MIN, EntryId::MAX);
-    assert!((1..1_000).contains(&log.state.stream_info(&dead_letter_stream).unwrap().bytes));
-    log.run(Redrive { stream: orders(), group: billing(), dead_letter_stream, start, end, count: 1 });
-    assert_eq!(log.read().0, ids);
-}

@@ -4,14 +4,22 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::stream::Stream;
 use crate::stream::counters::Counters;
+use crate::stream::dead_letter::Origin;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::Retry;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::Policy;
+use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
+
+/// A dead letter that would have exceeded the limits of an entry had only its origin.
+pub(super) fn join_within_limits_of_entry(fields: Option<&Fields>, origin: Origin<'_>) -> Option<Fields> {
+    let all: Vec<_> = fields.iter().flat_map(|fields| fields.iter()).chain(origin).collect();
+    Fields::from_pairs(all).or_else(|_| Fields::from_pairs(origin)).ok()
+}
 
 /// A new filter did not apply to the waiting entries.
 pub(super) fn set_policy_of_0_6(group: &mut Group, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {

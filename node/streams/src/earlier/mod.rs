@@ -61,6 +61,7 @@ const V0_7: RuleSet = RuleSet {
     has_just_claimed: |_, _, _| false,
     spares_later_streams: false,
     zero_is_no_deadline: false,
+    join_dead_letter: groups::join_within_limits_of_entry,
     quotas_count_everything: false,
     checked_by_quota: quotas::checked,
     takes_work: quotas::takes_work,

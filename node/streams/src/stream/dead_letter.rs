@@ -3,6 +3,7 @@
 use super::entries::Entries;
 use super::group::note::Failure;
 use crate::encoding::block::{BlockError, Blocks};
+use crate::limits::{ENTRY_BYTES_MAX, FIELDS_MAX, STORED_FIELDS_MAX};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -17,20 +18,36 @@ pub const DEAD_LETTER_FIELDS: [&str; 6] = [
     "dead-letter-reason",
 ];
 
-/// The fields of the dead letter for an entry. It lacks the entry's own `fields` if they were deleted, or if the dead letter
-/// would exceed the limits of an entry with them. The result is never `None`.
+const _: () = assert!(FIELDS_MAX + DEAD_LETTER_FIELDS.len() == STORED_FIELDS_MAX, "each entry has room for an origin");
+
+/// The names and values of the last fields of a dead letter.
+pub(crate) type Origin<'a> = [(&'a [u8], &'a [u8]); 6];
+/// The step in which releases differ. See [`join`].
+pub(crate) type Join = fn(Option<&Fields>, Origin<'_>) -> Option<Fields>;
+
+/// The fields of the dead letter for an entry. It lacks the entry's own `fields` if they were deleted.
 pub(crate) fn encode(
     (stream, group, id): (&StreamName, &GroupName, EntryId),
     fields: Option<&Fields>,
     failure: Option<&Failure>,
+    join: Join,
 ) -> Option<Fields> {
     let consumer = failure.and_then(|failure| failure.consumer.as_ref()).map_or("", |name| name.as_str());
     let id = id.to_string();
     let deliveries = failure.map_or(0, |failure| failure.deliveries).to_string();
     let values = [stream.as_str(), &id, group.as_str(), consumer, &deliveries, failure.map_or("", |it| &it.reason)];
-    let origin = DEAD_LETTER_FIELDS.map(str::as_bytes).into_iter().zip(values.map(str::as_bytes));
-    let all: Vec<_> = fields.iter().flat_map(|fields| fields.iter()).chain(origin.clone()).collect();
-    Fields::from_pairs(all.iter().copied()).or_else(|_| Fields::from_pairs(origin)).ok()
+    join(fields, std::array::from_fn(|at| (DEAD_LETTER_FIELDS[at].as_bytes(), values[at].as_bytes())))
+}
+
+/// Puts the origin after the fields of an entry. They always fit, because the dead letter may be the only copy of a job.
+pub(crate) fn join(fields: Option<&Fields>, origin: Origin<'_>) -> Option<Fields> {
+    let mut pairs: Vec<_> = fields.iter().flat_map(|fields| fields.iter()).collect();
+    // Only a dead letter can be this large. If it fails in turn, its old origin makes room for the new one.
+    if fields.is_some_and(|fields| FIELDS_MAX < fields.len() || ENTRY_BYTES_MAX < fields.byte_len()) {
+        pairs.truncate(pairs.len().saturating_sub(origin.len()));
+    }
+    pairs.extend(origin);
+    Fields::of_dead_letter(&pairs).ok()
 }
 
 /// A dead letter of a group.

@@ -16,7 +16,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::entry_id::EntryId;
 use super::varint;
-use crate::limits::{ENTRY_BYTES_MAX, FIELDS_MAX};
+use crate::limits::{ENTRY_BYTES_MAX, FIELDS_MAX, STORED_ENTRY_BYTES_MAX, STORED_FIELDS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
@@ -25,7 +25,8 @@ pub struct Entry {
 }
 
 /// The fields of an entry: 1 to [`FIELDS_MAX`] pairs of name and value, at most [`ENTRY_BYTES_MAX`] bytes. The order is
-/// kept, and a name can occur several times; names and values are arbitrary bytes and can be empty.
+/// kept, and a name can occur several times; names and values are arbitrary bytes and can be empty. Only a dead letter can have
+/// a little more, up to [`STORED_FIELDS_MAX`] and [`STORED_ENTRY_BYTES_MAX`].
 ///
 /// Invariant: the bytes are well-formed. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
@@ -50,7 +51,19 @@ impl Fields {
     pub fn from_pairs<N: AsRef<[u8]>, V: AsRef<[u8]>>(
         pairs: impl IntoIterator<Item = (N, V), IntoIter: Clone>,
     ) -> Result<Fields, FieldsError> {
-        let pairs = pairs.into_iter();
+        Fields::pack(pairs.into_iter(), FIELDS_MAX, ENTRY_BYTES_MAX)
+    }
+
+    /// Packs the pairs of a dead letter, which has room for its origin.
+    pub(crate) fn of_dead_letter(pairs: &[(&[u8], &[u8])]) -> Result<Fields, FieldsError> {
+        Fields::pack(pairs.iter().copied(), STORED_FIELDS_MAX, STORED_ENTRY_BYTES_MAX)
+    }
+
+    fn pack<N: AsRef<[u8]>, V: AsRef<[u8]>>(
+        pairs: impl Iterator<Item = (N, V)> + Clone,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> Result<Fields, FieldsError> {
         let mut count = 0;
         let mut bytes = 0;
         let mut length_bytes = 0;
@@ -64,10 +77,10 @@ impl Fields {
         if count == 0 {
             return Err(FieldsError::Empty);
         }
-        if count > FIELDS_MAX {
+        if count > count_max {
             return Err(FieldsError::TooMany);
         }
-        if bytes > ENTRY_BYTES_MAX {
+        if bytes > bytes_max {
             return Err(FieldsError::TooLarge);
         }
         // Exact, because `Bytes` needs a second allocation for a `Vec` with spare capacity.
@@ -80,13 +93,14 @@ impl Fields {
         Ok(Fields(packed.into()))
     }
 
-    /// Whether the bytes are packed fields within the limits.
+    /// Whether the bytes are packed fields within the limits of a stored entry.
     pub(crate) fn is_well_formed(mut packed: &[u8]) -> bool {
-        let Some(count) = varint::take(&mut packed).filter(|count| (1..=FIELDS_MAX as u64).contains(count)) else {
+        let Some(count) = varint::take(&mut packed).filter(|count| (1..=STORED_FIELDS_MAX as u64).contains(count))
+        else {
             return false;
         };
         let bytes = (0..count * 2).try_fold(0, |bytes, _| Some(bytes + varint::take_bytes(&mut packed)?.len()));
-        packed.is_empty() && bytes.is_some_and(|bytes| bytes <= ENTRY_BYTES_MAX)
+        packed.is_empty() && bytes.is_some_and(|bytes| bytes <= STORED_ENTRY_BYTES_MAX)
     }
 
     pub(crate) fn from_well_formed(packed: Bytes) -> Fields {

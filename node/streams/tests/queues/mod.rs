@@ -9,6 +9,7 @@ mod declarations;
 mod defaults;
 mod expiry;
 mod failures;
+mod largest;
 mod outlines;
 mod pairs;
 mod rebuilds;

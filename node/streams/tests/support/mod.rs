@@ -21,9 +21,13 @@ pub(crate) fn setting(variable: &str) -> Option<u64> {
 /// The command of a Redis request whose words are separated by spaces. It does not wait.
 pub(crate) fn redis_command(db: u8, request: &str) -> Command {
     let words: Vec<_> = request.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    let call =
-        dispatch::find(&words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, &words, db)?)));
-    call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {request}"))
+    command_of_words(db, &words)
+}
+
+/// The same for words that need not be text.
+pub(crate) fn command_of_words(db: u8, words: &[Bytes]) -> Command {
+    let call = dispatch::find(words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, words, db)?)));
+    call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {words:?}"))
 }
 
 /// The command that switches a state to the rules of 0.4.0 for values.

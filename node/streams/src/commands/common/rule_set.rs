@@ -17,6 +17,7 @@ use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::append::FieldsFrom;
 use crate::stream::config::StreamDefaults;
+use crate::stream::dead_letter;
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::{Retry, RetryOfLost};
@@ -79,6 +80,7 @@ pub(crate) struct RuleSet {
     pub(crate) extend_lease: fn(&mut Group, Pending, u64),
     pub(crate) may_be_late: fn(&Group, &Pending, Option<&ConsumerName>) -> bool,
     pub(crate) fail_by_report: fn(&mut Group, EntryId, u64, &str, Retry, u64),
+    pub(crate) join_dead_letter: dead_letter::Join,
     pub(crate) may_redrive: fn(&Group, EntryId, &Entries) -> bool,
     pub(crate) redrive: fn(&mut Group, EntryId, Class, Fields),
     pub(crate) end_backoffs: fn(&mut Stream, EntryId),
@@ -148,6 +150,7 @@ impl RuleSet {
         extend_lease: Group::extend_lease,
         may_be_late: Group::may_be_late,
         fail_by_report: Group::fail_by_report,
+        join_dead_letter: dead_letter::join,
         may_redrive: Group::may_redrive,
         redrive: Group::redrive,
         end_backoffs: Stream::end_backoffs,

@@ -86,7 +86,8 @@ impl Firing {
                 Some(copy) => Some(copy.clone()),
                 None => source.entries.cursor(context.blocks).get(id)?.map(|entry| entry.to_entry().fields),
             };
-            let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref());
+            let join = context.state.rule_set().join_dead_letter;
+            let letter = dead_letter::encode((stream, group, id), fields.as_ref(), note.failure.as_deref(), join);
             // RENAME can give a stream the name of its own dead-letter stream.
             let letter = letter.filter(|_| target != *stream);
             context.expire_key(&target);
