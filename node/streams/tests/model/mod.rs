@@ -54,12 +54,14 @@ const COMMANDS_FOR_COVERAGE: u64 = 500_000;
 /// Runs that have failed before, with a real or a planted bug, by name.
 const REGRESSIONS: &[(&str, &str)] = &[
     ("ack_and_read_when_full", include_str!("regressions/ack_and_read_when_full")),
+    ("deferred_replay_is_trimmed", include_str!("regressions/deferred_replay_is_trimmed")),
     ("deleted_entry_is_replayed", include_str!("regressions/deleted_entry_is_replayed")),
     ("deleted_tick_is_finished", include_str!("regressions/deleted_tick_is_finished")),
     ("entries_read_stops", include_str!("regressions/entries_read_stops")),
     ("ids_come_again", include_str!("regressions/ids_come_again")),
     ("replayed_entry_is_trimmed", include_str!("regressions/replayed_entry_is_trimmed")),
     ("rewind_ends", include_str!("regressions/rewind_ends")),
+    ("rewind_ends_with_waiting", include_str!("regressions/rewind_ends_with_waiting")),
 ];
 
 #[test]
