@@ -143,8 +143,12 @@ pub(crate) fn xfail(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Ca
     if looks_like_option && let Some(option) = ["WAIT", "DELAY"].iter().find(|it| it.eq_ignore_ascii_case(reason)) {
         return Err(ErrorReply::err(format!("a reason must precede {option}; it may be empty")));
     }
-    let reason = shortened_reason(reason);
     let is_fatal = arguments.take_option("FATAL", 1);
+    // Taken for a reason, the option would make a job run again that must not. In lower case, it is a likely text of an error.
+    if reason == "FATAL" && !is_fatal {
+        return Err(ErrorReply::err("a reason must precede FATAL; it may be empty"));
+    }
+    let reason = shortened_reason(reason);
     let delay_ms = milliseconds(arguments, "DELAY")?;
     let wait_ms = milliseconds(arguments, "WAIT")?;
     let holds_tenant = arguments.take_option("HOLDTENANT", 1);

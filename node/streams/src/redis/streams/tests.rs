@@ -422,6 +422,7 @@ fn the_errors_of_xfail_name_its_options_and_change_nothing() {
         ("XFAIL s g c WAIT 5 1-0", "(ERR a reason must precede WAIT; it may be empty)"),
         ("XFAIL s g c wait 5 HOLDTENANT 1-0", "(ERR a reason must precede WAIT; it may be empty)"),
         ("XFAIL s g c DELAY 5 1-0", "(ERR a reason must precede DELAY; it may be empty)"),
+        ("XFAIL s g c FATAL 1-0", "(ERR a reason must precede FATAL; it may be empty)"),
         // Before ids, these words are reasons.
         ("XFAIL s g c wait 1-0 3-0", "1"),
         ("XFAIL s g c delay 2", "1"),
