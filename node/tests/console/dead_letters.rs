@@ -120,3 +120,23 @@ fn a_user_needs_the_permissions_for_the_dead_letter_stream() {
         assert_eq!(redis.ask("XLEN dead").await, ":3");
     });
 }
+
+#[test]
+fn the_dead_letters_of_another_database_are_shown_and_redriven() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let (redis, browser) = (&mut Redis::connect(&cluster, 1), Browser::new(&cluster, 1));
+        prepare(redis, &["SELECT 3", "XGROUP QUEUE s g", "XADD s 1 a b", "XREADGROUP GROUP g ada STREAMS s >"]).await;
+        prepare(redis, &["XFAIL s g ada why FATAL 1", "XREAD BLOCK 0 STREAMS s:dead 0"]).await;
+        let group = "stream=millstream://3/s&group=g";
+        browser.get(&format!("/group/dead-letters?{group}")).await.check(200, &["1 dead letter", "Redrive 1-0"]);
+
+        let letters = redis.ask("XRANGE s:dead - +").await;
+        let id = letters.split('"').nth(1).expect("an id");
+        let entry = browser.get(&format!("/stream/entry?stream=millstream://3/s:dead&id={id}")).await;
+        entry.check(200, &["This is the dead letter of entry", ">Redrive</a>"]);
+
+        browser.act(&format!("do=redrive&{group}"), "").await.check(200, &["1 dead letter was returned"]);
+        assert_eq!(redis.ask("XLEN s:dead").await, ":0");
+    });
+}

@@ -186,3 +186,16 @@ fn dead_letters_are_counted_in_their_stream() {
         assert_eq!(counts().await, [1, 0]);
     });
 }
+
+#[test]
+fn dead_letters_are_counted_in_each_database() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["SELECT 3", "XGROUP QUEUE s g", "XADD s 1 a b", "XREADGROUP GROUP g ada STREAMS s >"]).await;
+        prepare(redis, &["XFAIL s g ada why FATAL 1", "XREAD BLOCK 0 STREAMS s:dead 0"]).await;
+        let report = client(&cluster, 1).report(pb::ReportRequest::default()).await.expect("reported").into_inner();
+        let rows: Vec<_> = report.groups.iter().map(|it| (it.stream.as_str(), it.health(), it.dead_letters)).collect();
+        assert_eq!(rows, [("millstream://3/s", GroupHealth::DeadLetters, 1)]);
+    });
+}

@@ -154,7 +154,9 @@ impl Admin {
             {
                 return Ok(Letter::Found {
                     id: entry.id,
-                    consumer: ConsumerName::from_bytes(letter.consumer).ok().filter(|_| !letter.consumer.is_empty()),
+                    consumer: ConsumerName::new(String::from_utf8_lossy(letter.consumer))
+                        .ok()
+                        .filter(|_| !letter.consumer.is_empty()),
                     deliveries: letter.deliveries,
                     reason: String::from_utf8_lossy(letter.reason).into_owned(),
                 });

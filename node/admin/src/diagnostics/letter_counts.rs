@@ -112,7 +112,7 @@ impl Counts {
     }
 
     pub(super) fn of_group(&self, report: &GroupReport, length: u64) -> Option<u64> {
-        let hash = group_hash(report.stream.as_bytes(), report.group.as_bytes());
+        let hash = group_hash(report.stream.as_str().as_bytes(), report.group.as_str().as_bytes());
         self.previous.as_ref().unwrap_or(&self.current).share(hash, length)
     }
 }

@@ -1,7 +1,7 @@
 //! Where an entry comes from if it is a dead letter, and what a user may do with it.
 
 use millstream_streams::redis::table;
-use millstream_streams::{DEAD_LETTER_FIELDS, DeadLetter, Entry, EntryId, GroupName, StreamName};
+use millstream_streams::{DeadLetter, Entry, EntryId, GroupName, StreamName};
 
 use super::heads::{may, policy_info};
 use crate::visit::Visit;
@@ -18,13 +18,7 @@ pub(super) struct Origin {
 impl Origin {
     /// Returns `None` unless this entry of the stream `letters` is a dead letter.
     pub(super) async fn of(visit: &Visit, letters: &StreamName, entry: &Entry) -> Option<Self> {
-        let [stream_field, _, group_field, ..] = DEAD_LETTER_FIELDS;
-        // The original entry can have fields with the same names.
-        let last_value = |field: &str| {
-            entry.fields.iter().filter(|(name, _)| *name == field.as_bytes()).last().map(|(_, value)| value)
-        };
-        let stream = StreamName::from_bytes(letters.db(), last_value(stream_field)?).ok()?;
-        let group = GroupName::from_bytes(last_value(group_field)?).ok()?;
+        let (stream, group) = DeadLetter::group_of(entry.fields.iter())?;
         let id = DeadLetter::parse(entry.fields.iter(), &stream, &group)?.id;
         // Both actions look for the id in the stream that the policy names now.
         let policy = policy_info(visit, &stream, &group).await.ok().and_then(|info| info.policy);

@@ -461,7 +461,7 @@ impl Model {
                 let group = Vec::from_iter(fields.iter())
                     .into_iter()
                     .nth_back(3)
-                    .and_then(|(_, group)| GroupName::from_bytes(group).ok());
+                    .and_then(|(_, group)| GroupName::new(std::str::from_utf8(group).ok()?).ok());
                 let origin = group.and_then(|group| open_letter(&fields, source, &group)).map(|(origin, _)| origin);
                 if let Some(origin) = origin.filter(|origin| is_wanted(*origin, &fields)) {
                     self.corners.reach("policy: a dead letter was deleted with its entry");

@@ -79,8 +79,9 @@ impl Apply for CreateGroup {
             _ => {}
         }
         let source = keyspace.stream(&self.stream).filter(|_| 0 < keyspace.defaults.len());
-        let source =
-            source.map_or(Ok(None), |it| dead_letter::source(&it.entries, self.stream.db(), context.blocks))?;
+        let source = source.map_or(Ok(None), |it| {
+            dead_letter::source(&it.entries, self.stream.db(), context.blocks, rules.stream_in_origin)
+        })?;
         let policy = keyspace.defaults.for_stream(&self.stream, source.as_ref()).policy.map(rules.complete_policy);
         check_dead_letter_stream(keyspace, None, policy.as_ref())?;
         let incarnation = keyspace.next_incarnation();

@@ -216,7 +216,8 @@ impl ApplyDefaults {
         changes: &mut Vec<SettingChange>,
     ) -> Result<(), BlockError> {
         let Some(stream) = context.state.keyspace.stream(name) else { return Ok(()) };
-        let source = dead_letter::source(&stream.entries, name.db(), context.blocks)?;
+        let parse = context.state.rule_set().stream_in_origin;
+        let source = dead_letter::source(&stream.entries, name.db(), context.blocks, parse)?;
         let mut new = context.state.keyspace.defaults.chosen_from(Some(&self.pattern), name, source.as_ref());
         let mut note = |setting, replaces, refusal: Option<&Refusal>| {
             changes.push(SettingChange {

@@ -122,6 +122,7 @@ impl Redrive {
         let mut reply = Redriven { redriven: 0, skipped: 0, next: None };
         let Some(source) = context.state.keyspace.stream(&self.dead_letter_stream) else { return Ok((letters, reply)) };
         let may_redrive = context.state.rule_set().may_redrive;
+        let names = (context.state.rule_set().names_in_origin)(&self.stream, &self.group);
         let mut read_bytes = 0;
         let mut kept_bytes = 0;
         let mut is_full = false;
@@ -136,7 +137,7 @@ impl Redrive {
                 return false;
             }
             read_bytes += letter.packed_len() as u64;
-            if let Some((id, fields)) = dead_letter::decode(letter.packed(), &self.stream, &self.group) {
+            if let Some((id, fields)) = dead_letter::decode(letter.packed(), names) {
                 let in_stream =
                     || cursor.get(id).map_err(|error| failure = Some(error)).ok()?.map(|it| it.to_entry().fields);
                 match fields.or_else(in_stream) {

@@ -27,6 +27,7 @@ use crate::stream::Stream;
 use crate::stream::config::StreamDefaults;
 use crate::stream::group::Group;
 use crate::stream::group::moves::retries::Retry;
+use crate::types::names::StreamName;
 use crate::types::rules::Rules;
 
 impl State {
@@ -62,6 +63,9 @@ const V0_7: RuleSet = RuleSet {
     spares_later_streams: false,
     zero_is_no_deadline: false,
     join_dead_letter: groups::join_within_limits_of_entry,
+    // Dead letters have always had the text form of names, but their readers expected the bytes.
+    names_in_origin: |stream, group| [stream.as_bytes(), group.as_bytes()],
+    stream_in_origin: |db, value| StreamName::from_bytes(db, value).ok(),
     quotas_count_everything: false,
     checked_by_quota: quotas::checked,
     takes_work: quotas::takes_work,

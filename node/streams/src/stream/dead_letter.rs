@@ -1,4 +1,6 @@
-//! The format of a dead letter: the fields of the entry, followed by six fields about its origin.
+//! The format of a dead letter: the fields of the entry, followed by six fields about its origin. Names are in their text form.
+
+use std::str::FromStr;
 
 use super::entries::Entries;
 use super::group::note::Failure;
@@ -22,8 +24,12 @@ const _: () = assert!(FIELDS_MAX + DEAD_LETTER_FIELDS.len() == STORED_FIELDS_MAX
 
 /// The names and values of the last fields of a dead letter.
 pub(crate) type Origin<'a> = [(&'a [u8], &'a [u8]); 6];
-/// The step in which releases differ. See [`join`].
+/// A step in which releases differ. See [`join`].
 pub(crate) type Join = fn(Option<&Fields>, Origin<'_>) -> Option<Fields>;
+/// Another one. See [`names`].
+pub(crate) type Names = for<'a> fn(&'a StreamName, &'a GroupName) -> [&'a [u8]; 2];
+/// The stream that a value of an origin names, for a dead letter in a database. Only earlier releases need the database.
+pub(crate) type ParseStream = fn(u8, &[u8]) -> Option<StreamName>;
 
 /// The fields of the dead letter for an entry. It lacks the entry's own `fields` if they were deleted.
 pub(crate) fn encode(
@@ -70,11 +76,22 @@ impl<'a> DeadLetter<'a> {
         stream: &StreamName,
         group: &GroupName,
     ) -> Option<Self> {
+        Self::with_names(fields, names(stream, group))
+    }
+
+    /// The stream and the group that these fields name as their origin. The entry's own fields can have the same names.
+    pub fn group_of(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Option<(StreamName, GroupName)> {
+        let fields: Vec<_> = fields.collect();
+        let [(_, stream), _, (_, group), ..] = fields.last_chunk::<6>()?;
+        Some((parse_name(stream)?, parse_name(group)?))
+    }
+
+    fn with_names(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>, names: [&[u8]; 2]) -> Option<Self> {
         let mut fields: Vec<_> = fields.collect();
         let (own, origin) = fields.split_last_chunk::<6>()?;
         let [of_stream, id, of_group, consumer, deliveries, reason] = origin.map(|(_, value)| value);
         let has_names = origin.map(|(name, _)| name) == DEAD_LETTER_FIELDS.map(str::as_bytes);
-        if !has_names || of_stream != stream.as_bytes() || of_group != group.as_bytes() {
+        if !has_names || [of_stream, of_group] != names {
             return None;
         }
         fields.truncate(own.len());
@@ -83,9 +100,19 @@ impl<'a> DeadLetter<'a> {
     }
 }
 
-/// The id and the fields of the entry in a dead letter of this group. Returns `None` for any other entry.
-pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> Option<(EntryId, Option<Fields>)> {
-    let letter = DeadLetter::parse(Fields::iter_packed(packed), stream, group)?;
+/// The stream and the group as the dead letters of that group name them.
+pub(crate) fn names<'a>(stream: &'a StreamName, group: &'a GroupName) -> [&'a [u8]; 2] {
+    [stream.as_str().as_bytes(), group.as_str().as_bytes()]
+}
+
+/// Reads a name in an origin.
+pub(crate) fn parse_name<N: FromStr>(value: &[u8]) -> Option<N> {
+    std::str::from_utf8(value).ok()?.parse().ok()
+}
+
+/// The id and the fields of the entry in a dead letter with these [`names`]. Returns `None` for any other entry.
+pub(crate) fn decode(packed: &[u8], names: [&[u8]; 2]) -> Option<(EntryId, Option<Fields>)> {
+    let letter = DeadLetter::with_names(Fields::iter_packed(packed), names)?;
     Some((letter.id, Fields::from_pairs(letter.fields.iter().copied()).ok()))
 }
 
@@ -93,14 +120,19 @@ pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> O
 pub(crate) fn origin(packed: &[u8], stream: &StreamName) -> Option<EntryId> {
     let (_, group) =
         Fields::iter_packed(packed).filter(|(name, _)| *name == DEAD_LETTER_FIELDS[2].as_bytes()).last()?;
-    Some(DeadLetter::parse(Fields::iter_packed(packed), stream, &GroupName::from_bytes(group).ok()?)?.id)
+    Some(DeadLetter::parse(Fields::iter_packed(packed), stream, &parse_name(group)?)?.id)
 }
 
-/// The stream in the database `db` from which the last of these entries comes, if that is a local dead letter.
-pub(crate) fn source(entries: &Entries, db: u8, blocks: &dyn Blocks) -> Result<Option<StreamName>, BlockError> {
+/// The stream from which the last of these entries in the database `db` comes, if that is a local dead letter.
+pub(crate) fn source(
+    entries: &Entries,
+    db: u8,
+    blocks: &dyn Blocks,
+    parse: ParseStream,
+) -> Result<Option<StreamName>, BlockError> {
     let Some(last) = entries.last_live().filter(|last| entries.offloaded_at(*last).is_none()) else { return Ok(None) };
     let mut cursor = entries.cursor(blocks);
     let name =
         cursor.get(last)?.and_then(|entry| Fields::find_packed(entry.packed(), DEAD_LETTER_FIELDS[0].as_bytes()));
-    Ok(name.and_then(|name| StreamName::from_bytes(db, name).ok()))
+    Ok(name.and_then(|name| parse(db, name)))
 }

@@ -7,6 +7,7 @@ mod capacity;
 mod changes;
 mod declarations;
 mod defaults;
+mod escaped_names;
 mod expiry;
 mod failures;
 mod largest;
