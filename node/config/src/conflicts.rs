@@ -4,9 +4,16 @@ use std::net::SocketAddr;
 
 use super::Config;
 
-/// Fails if a node that belongs to no cluster yet would neither form one nor wait to be added.
+/// Fails if a node that belongs to no cluster yet would neither form one nor wait to be added, or if two members have one address.
 pub fn check_initial_members(config: &Config) -> Result<(), String> {
     let Config { node_id, initial_members, .. } = config;
+    for (id, address) in initial_members {
+        if let Some((earlier, _)) = initial_members.range(..id).find(|(_, earlier)| *earlier == address) {
+            return Err(format!(
+                "the initial members {earlier} and {id} both have the address {address}: give each its own in --initial-members"
+            ));
+        }
+    }
     // A node that chooses its id joins by itself if it is not an initial member.
     if *node_id == 0 || config.chose_id || initial_members.is_empty() || initial_members.contains_key(node_id) {
         return Ok(());

@@ -234,6 +234,10 @@ fn config_check_refuses_what_a_start_refuses() {
     let port = free_port();
     for (content, expected) in [
         (format!("{ANY_PORTS}node-id = 9\n{members}"), "node 9 is not among the initial members"),
+        (
+            format!("{ANY_PORTS}initial-members = '1=127.0.0.1:{port},2=127.0.0.1:{port}'"),
+            "the initial members 1 and 2 both have the address",
+        ),
         (format!("{ANY_PORTS}data-dir = 'used'\nnode-id = 2"), "belongs to node 1, not to node 2"),
         (format!("{ANY_PORTS}data-dir = 'used'\nengine = 'redb'"), "written by the engine sled, not redb"),
         (format!("{ANY_PORTS}data-dir = '.'"), "is not a data directory of Millstream"),
