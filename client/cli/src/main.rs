@@ -28,6 +28,7 @@ mod reach;
 mod record;
 mod signals;
 mod table;
+mod text_form;
 mod verb;
 mod verbs;
 mod view;

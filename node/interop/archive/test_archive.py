@@ -100,6 +100,9 @@ class ArchiveTest(unittest.TestCase):
         nodes.cli(*shlex.split(event["recover"])[1:])
         nodes.cli("recover", "orders", "--before", before, "--as", "copy")
         self.assertEqual((ids_of(nodes), ids_of(nodes, "copy")), (ids, ids))
+        self.assertEqual(nodes.cli("history", "millstream://0/orders")[0]["at"], event["at"])
+        nodes.cli("recover", "millstream://0/orders", "--before", before, "--as", "millstream://0/other")
+        self.assertEqual(ids_of(nodes, "other"), ids)
 
         backup = nodes.folder / "backup"
         nodes.cli("backup", backup)

@@ -52,6 +52,7 @@ pub(crate) enum DefaultsVerb {
 #[derive(Args)]
 pub(crate) struct Set {
     /// A pattern of names as for KEYS, such as 'jobs:*'; it applies in all databases
+    #[arg(value_parser = crate::text_form::of_all_databases)]
     pattern: String,
     #[command(flatten)]
     retention: RetentionArgs,

@@ -1,9 +1,7 @@
 //! `history`: finds a mistake, and prints the command that undoes it.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 
-use bytes::Bytes;
 use clap::Args;
 use millstream_client::Client;
 use millstream_client::proto::admin::key_selection::Keys;
@@ -15,6 +13,7 @@ use super::archive::{call, point_json, point_text, window_text};
 use super::recover::{Source, past};
 use crate::error::CliError;
 use crate::output::{Output, say, warn};
+use crate::text_form;
 
 const SINCE_DEFAULT: &str = "1d";
 /// How the problem ends with which a node reports that its archive begins after `--since`.
@@ -37,11 +36,12 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let (all_keys, named) = (self.key.is_none(), Bytes::from(self.key.unwrap_or_default().into_vec()));
+        let all_keys = self.key.is_none();
+        let (db, named) = text_form::parse(self.key.unwrap_or_default(), self.db)?;
         let source = self.source.message();
         let request = pb::GetHistoryRequest {
             key: named.clone(),
-            database: self.db,
+            database: db,
             since_unix_ms: self.since,
             all_keys,
             source: source.clone(),
@@ -75,7 +75,7 @@ impl History {
         for pb::HistoryEvent { at, command, effect, removed, commands, user, address, key, database, keys, undo } in
             history.events
         {
-            let (key, database) = if all_keys { (key, database) } else { (named.clone(), self.db) };
+            let (key, database) = if all_keys { (key, database) } else { (named.clone(), db) };
             let point = format!("{flags}--before-index {}", at.unwrap_or_default().log_index);
             let recover = (keys <= 1).then(|| copy_command(&key, database, &point, history.exists || all_keys));
             let is_pattern = matches!(undo, Some(pb::KeySelection { keys: Some(Keys::Pattern(_)), .. }));
@@ -121,14 +121,17 @@ fn warnings(history: &pb::History, has_chosen_time: bool) -> Vec<&str> {
 fn undo_command(pb::KeySelection { database, keys }: pb::KeySelection, point: &str) -> Option<String> {
     let options = format!("--merge {point}{}", db_option(database));
     Some(match keys? {
-        Keys::Key(key) => with_key(&key, &options),
-        Keys::Pattern(pattern) => format!("millstream recover --match={} {options}", shell_word(&pattern)),
+        Keys::Key(key) => with_key(&text_form::argument(&key, database), &options),
+        Keys::Pattern(pattern) => {
+            format!("millstream recover --match={} {options}", shell_word(&text_form::argument(&pattern, database)))
+        }
         Keys::OfCommand(_) => format!("millstream recover --all {options}"),
     })
 }
 
 /// The command that copies a key as it was before a point. `exists`: its name is taken.
 fn copy_command(key: &[u8], db: u32, point: &str, exists: bool) -> String {
+    let key = &text_form::argument(key, db)[..];
     let target = if exists { format!(" --as={}", shell_word(&[key, b":recovered"].concat())) } else { String::new() };
     with_key(key, &format!("{point}{}{target}", db_option(db)))
 }

@@ -20,6 +20,7 @@ pub(crate) enum QuotaVerb {
     #[command(group(ArgGroup::new("limit").required(true).multiple(true)))]
     Set {
         /// The beginning of the keys, such as shop: (it also covers {shop:orders}, and applies in all databases)
+        #[arg(value_parser = crate::text_form::of_all_databases)]
         prefix: String,
         /// The size of the values and of the streams with their groups and schedules, such as 10GiB
         #[arg(long, value_name = "SIZE", group = "limit", value_parser = |text: &str| limit(text, size::parse))]

@@ -1,9 +1,7 @@
 //! `recover`: the way from a mistake back to the data.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 
-use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use millstream_client::Client;
 use millstream_client::proto::admin::key_selection::Keys;
@@ -17,6 +15,7 @@ use super::archive::{call, point_json, point_text};
 use crate::clock;
 use crate::error::CliError;
 use crate::output::{Output, warn};
+use crate::text_form;
 
 /// Keys that are listed as text, besides those with a conflict or notes. A dry run lists all.
 const PLAIN_KEYS_SHOWN: usize = 20;
@@ -95,12 +94,15 @@ impl Recover {
         if let Some(time) = self.before.filter(|time| clock::start_ms() < *time) {
             warn(format_args!("{} is in the future, so the copy includes every mistake up to now", clock::date(time)));
         }
-        let key = Bytes::from(self.key.unwrap_or_default().into_vec());
-        let target = self.target.map_or_else(|| key.clone(), |target| target.into_vec().into());
+        let (database, key) = text_form::parse(self.key.unwrap_or_default(), self.db)?;
+        let target = match self.target {
+            Some(target) => text_form::parse_within(target, database)?,
+            None => key.clone(),
+        };
         let before = self.before.map(Before::BeforeUnixMs).or(self.before_index.map(Before::BeforeLogIndex));
         let request = pb::RecoverKeyRequest {
             key,
-            database: self.db,
+            database,
             target: Some(target.clone()),
             before,
             source: self.source.message(),
@@ -128,9 +130,14 @@ impl Recover {
         use pb::undo_request::Before::{BeforeLogIndex, BeforeUnixMs};
 
         let Self { merge, dry_run, .. } = self;
-        let [key, pattern] = [self.key, self.pattern].map(|text| text.map(|text| Bytes::from(text.into_vec())));
-        let keys = key.map(Keys::Key).or(pattern.map(Keys::Pattern)).or(Some(Keys::OfCommand(self.all)));
-        let selection = Some(pb::KeySelection { database: self.db, keys });
+        let (database, keys) = match (self.key, self.pattern) {
+            (Some(key), _) => text_form::parse(key, self.db).map(|(db, key)| (db, Keys::Key(key)))?,
+            (_, Some(pattern)) => {
+                text_form::parse(pattern, self.db).map(|(db, pattern)| (db, Keys::Pattern(pattern)))?
+            }
+            _ => (self.db, Keys::OfCommand(self.all)),
+        };
+        let selection = Some(pb::KeySelection { database, keys: Some(keys) });
         let before = self.before.map(BeforeUnixMs).or(self.before_index.map(BeforeLogIndex));
         let request = pb::UndoRequest { selection, before, merge, dry_run, source: self.source.message() };
         let pb::Undone { keys, recovered, merged, unchanged, conflicts } =
