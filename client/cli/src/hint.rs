@@ -75,7 +75,7 @@ pub(crate) fn for_call(failure: &CliError, matches: &ArgMatches) -> Option<&'sta
         ),
         // The library keeps the status code only in the message.
         ErrorReason::Unspecified if message.starts_with("Unimplemented:") => {
-            Some("the node is probably older than this program; upgrade the nodes to use this command")
+            Some("an endpoint is not the client port of a node, or that node is older than this program")
         }
         _ if message.contains("runs a version without") => Some(
             "all members must run, with a version that has this feature, and the upgrade must be finished; see docs/reference/versions.md",

@@ -572,6 +572,24 @@ async fn a_backup_file_gets_its_name_only_when_complete() {
     assert_eq!(std::fs::read(&file).expect("readable"), b"backed u");
 }
 
+#[test]
+fn a_pattern_for_all_databases_cannot_name_one() {
+    for [verb, option, value] in [["quota", "--max-keys", "1"], ["defaults", "--lease", "5s"]] {
+        let (code, _, stderr) = millstream("127.0.0.1:1", &[verb, "set", "millstream://3/jobs", option, value]);
+        assert!(code == 2 && stderr.contains("leave out millstream://"), "{stderr}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_into_a_missing_directory_names_the_path() {
+    let node = Cluster::default().start_tcp().await;
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("missing/backup");
+    let name = file.to_str().expect("UTF-8");
+    let (code, _, stderr) = millstream(&node, &["backup", name]);
+    assert!(code != 0 && stderr.contains(&format!("cannot write: {name}")), "{stderr}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_can_go_to_stdout() {
     let cluster = Cluster::default();

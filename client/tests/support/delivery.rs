@@ -196,7 +196,11 @@ impl DeliveryService for Node {
         redrive(request: RedriveRequest, state) -> RedriveResponse {
             state.requests.push(format!("{request:?}"));
             let next_start = id(7).filter(|_| request.start.is_none());
-            pb::RedriveResponse { redriven: 2, skipped: 1, next_start, ..Default::default() }
+            if request.dead_letter_stream == "misspelt" {
+                pb::RedriveResponse::default()
+            } else {
+                pb::RedriveResponse { redriven: 2, skipped: 1, next_start, ..Default::default() }
+            }
         }
         schedule(request: ScheduleRequest, state) -> ScheduleResponse {
             state.requests.push(format!("{request:?}"));

@@ -43,7 +43,8 @@ impl Backup {
 
         let mut backup = begin(client, without_offloaded).await?;
         super::backup_owner::check_replaceable(&file, &backup.cluster_id)?;
-        let mut target = create_for_owner(&partial)?;
+        let mut target = create_for_owner(&partial)
+            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", partial.display())))?;
         let bar = progress_bar(backup.length);
         while let Some(bytes) = backup.next().await? {
             target.write_all(&bytes)?;

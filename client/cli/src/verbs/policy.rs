@@ -289,6 +289,7 @@ impl Redrive {
     async fn run(self, client: &Client) -> Result<(String, Value), CliError> {
         let Self { stream, group, dead_letter_stream, start, end, period, count } = self;
         let (mut start, mut end) = period.or(start, end)?;
+        let is_named = dead_letter_stream.is_some();
         let letters = match dead_letter_stream {
             Some(name) => name,
             None => {
@@ -324,6 +325,13 @@ impl Redrive {
             match done.next_start {
                 Some(next) if redriven < count => start = Bound::Included(next),
                 _ => {
+                    // A misspelt name looks like a stream that has not had a dead letter yet.
+                    if is_named && redriven + skipped == 0 {
+                        warn(format_args!(
+                            "found no dead letters of this group in {letters:?}. Without --dead-letter-stream, \
+                             the command uses the stream of the policy"
+                        ));
+                    }
                     let json = json!({ "redriven": redriven, "skipped": skipped, "log_index": done.receipt.log_index });
                     return Ok((format!("returned {redriven}, skipped {skipped}"), json));
                 }

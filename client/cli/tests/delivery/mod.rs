@@ -49,6 +49,9 @@ async fn redrive_returns_all_pages_up_to_the_last_dead_letter_at_its_start() {
     );
     assert!(requests[1].contains("Inclusive(EntryId { ms: 1, seq: 7 })"), "{requests:?}");
     assert_eq!(stdout(&node, "redrive s g --count 2 --output text"), "returned 2, skipped 1\n");
+    let (returned, warning) = warned(&node, "redrive s g --dead-letter-stream misspelt --output text");
+    assert_eq!(returned, "returned 0, skipped 0\n");
+    assert!(warning.contains("no dead letters of this group in \"misspelt\""), "{warning}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
