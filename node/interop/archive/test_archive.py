@@ -77,6 +77,22 @@ class ArchiveTest(unittest.TestCase):
         ids.append(eventually("the new cluster", lambda: standby.call("XADD", "orders", "*", "n", "last")))
         self.assertEqual(ids_of(standby), ids)
 
+    def test_a_key_of_another_database_is_recovered_by_its_text_form(self):
+        nodes = self.cluster(1)
+        key, copy = "millstream://3/orders", "millstream://3/copy"
+        nodes.cli("append", key, "n=1")
+        entries = nodes.cli("range", key)
+        self.assertEqual(len(entries), 1)
+        for selection in [[key], ["--match", "millstream://3/ord*"]]:
+            nodes.call("FLUSHALL")
+            event = nodes.cli("history", key)[-1]
+            self.assertEqual((event["key"], event["database"]), ("orders", 3))
+            point = ["--before-index", str(event["at"]["log_index"])]
+            [copied] = nodes.cli("recover", key, *point, "--as", copy)
+            self.assertEqual((copied["key"], copied["database"]), ("copy", 3))
+            nodes.cli("recover", *selection, "--merge", *point)
+            self.assertEqual([nodes.cli("range", name) for name in (key, copy)], [entries, entries])
+
     def test_a_mistake_is_undone_for_one_stream_and_for_the_cluster(self):
         nodes = self.cluster(1)
         with load(nodes, 1) as ids:
@@ -100,9 +116,6 @@ class ArchiveTest(unittest.TestCase):
         nodes.cli(*shlex.split(event["recover"])[1:])
         nodes.cli("recover", "orders", "--before", before, "--as", "copy")
         self.assertEqual((ids_of(nodes), ids_of(nodes, "copy")), (ids, ids))
-        self.assertEqual(nodes.cli("history", "millstream://0/orders")[0]["at"], event["at"])
-        nodes.cli("recover", "millstream://0/orders", "--before", before, "--as", "millstream://0/other")
-        self.assertEqual(ids_of(nodes, "other"), ids)
 
         backup = nodes.folder / "backup"
         nodes.cli("backup", backup)

@@ -81,6 +81,11 @@ pub(super) fn past(text: &str) -> Result<u64, String> {
     time::parse_past(text, Zone::Local, clock::start_ms()).map_err(|error| error.to_string())
 }
 
+fn name_text(key: &[u8], database: u32) -> String {
+    let name = escape::bytes_as_text(key);
+    if database == 0 { name.to_string() } else { format!("{name} of database {database}") }
+}
+
 impl Recover {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         if self.merge || self.key.is_none() {
@@ -108,7 +113,7 @@ impl Recover {
             source: self.source.message(),
         };
         let pb::Recovery { from, key_type, length, groups, was_present, notes } = call(client, request).await?;
-        let (name, time) = (escape::bytes_as_text(&target), point_text(from));
+        let (name, time) = (name_text(&target, database), point_text(from));
         let mut text = match was_present {
             true => format!("the {key_type} {name} already has the data of {time}"),
             false => format!("recovered the {key_type} {name} as of {time}; length: {length}, groups: {groups}"),
@@ -116,6 +121,7 @@ impl Recover {
         text.extend(notes.iter().map(|note| format!("\nnote: {}", escape::line(note))));
         let json = json!({
             "key": escape::bytes_as_json(&target),
+            "database": database,
             "from": point_json(from),
             "type": key_type,
             "length": length,
@@ -149,10 +155,9 @@ impl Recover {
         let (mut lines, mut objects, mut hidden) = (Vec::new(), Vec::new(), recovered + merged + unchanged + conflicts);
         for pb::UndoneKey { key, database, key_type, log_index, outcome, restored, notes } in keys {
             if dry_run || objects.len() < PLAIN_KEYS_SHOWN || !notes.is_empty() && outcome != "unchanged" {
-                let db = if database == 0 { String::new() } else { format!(" of database {database}") };
-                let name = escape::bytes_as_text(&key);
+                let name = name_text(&key, database);
                 lines.push(format!(
-                    "{outcome}: the {key_type} {name}{db}, {restored} restored, undoing log index {log_index}"
+                    "{outcome}: the {key_type} {name}, {restored} restored, undoing log index {log_index}"
                 ));
                 lines.extend(notes.iter().map(|note| format!("  {}", escape::line(note))));
                 hidden = hidden.saturating_sub(1);
